@@ -74,9 +74,9 @@ const OWN_LOG: Pick<LogFile, "append" | "close"> = {
 const ENDS_WITH_STDIN = "TRILOG_ENDS_WITH_STDIN";
 
 /** Resolves when the process that started this one is gone, where this one is to end with it. */
-export async function starterEnded({ environment, stdin }: Terminal): Promise<void> {
-  if (environment(ENDS_WITH_STDIN) === undefined) return await new Promise(() => {});
-  for await (const _ of stdin) { /* Nothing is ever written. */ }
+export async function starterEnded(terminal: Terminal): Promise<void> {
+  if (terminal.environment(ENDS_WITH_STDIN) === undefined) return await new Promise(() => {});
+  for await (const _ of terminal.stdin) { /* Nothing is ever written. */ }
 }
 
 /** One server process. */
