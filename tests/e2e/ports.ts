@@ -6,9 +6,15 @@
 
 import { join } from "@std/path";
 
-const FIRST_PORT = 10_000;
+/**
+ * The servers of tests/releases/RELEASE/stored had the block of ports that begins here. Opened at
+ * other addresses, they dial these for a moment, so no test listens there.
+ */
+export const STORED_PORTS = 11_600;
+
+const FIRST_PORT = 12_000;
 const RANGE_PORTS = 2_000;
-const RANGES = 11;
+const RANGES = 10;
 /** Ports in a row that `trilog up` may use. */
 const BLOCK_PORTS = 400;
 

@@ -8,7 +8,8 @@
 
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
-import { eventually, Harness, portBlock, type Running } from "../e2e/harness.ts";
+import { eventually, Harness, type Running } from "../e2e/harness.ts";
+import { STORED_PORTS } from "../e2e/ports.ts";
 import { messagesOf } from "./messages.ts";
 import { packFolder } from "./stored.ts";
 
@@ -21,7 +22,7 @@ const [source, release] = [Deno.realPathSync(Deno.args[0]), Deno.args[1]];
 const out = join(import.meta.dirname!, release);
 const harness = new Harness(join(source, "dist", "trilog"));
 const work = harness.temporaryDirectory();
-const base = portBlock();
+const base = STORED_PORTS;
 const address = (port: number) => `127.0.0.1:${base + port}`;
 const bootstrap = [1, 2, 3].map(address).join(",");
 const http = `http://${address(201)}`;
