@@ -1,12 +1,13 @@
 /**
- * The house rules that a program can check: which file may import which, which globals are out of bounds,
- * how long a file may be. Each rule is a function from files to complaints, and is shown to fail
+ * The house rules that a program can check: which file may import which, which globals are out of bounds.
+ * Each rule is a function from files to complaints, and is shown to fail
  * on a bad sample before it is asked about the tree.
  */
 
 import { assertEquals } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
 import { dirname, join, normalize, relative } from "@std/path";
+import tidy, { MAX_FUNCTION_LINES } from "./tidy/function_length.ts";
 import {
   importCircles,
   importDirection,
@@ -23,7 +24,6 @@ import {
 type Rule = (files: readonly SourceFile[]) => string[];
 
 const ROOT = join(import.meta.dirname!, "..");
-const MAX_LINES = 500;
 
 /** Folders and files that are PURE or MACHINE even where no first comment says so. */
 const PURE_PLACES = [
@@ -131,13 +131,6 @@ function pureImports(files: readonly SourceFile[]): string[] {
     }
   }
   return complaints;
-}
-
-function fileLength(files: readonly SourceFile[]): string[] {
-  return files.filter(isCode).flatMap(({ path, text }) => {
-    const lines = text.split("\n").length - (text.endsWith("\n") ? 1 : 0);
-    return lines > MAX_LINES ? [`${path} has ${lines} lines, more than ${MAX_LINES}`] : [];
-  });
 }
 
 /** The npm package with these is not by their makers: only tests and types may use it. */
@@ -304,12 +297,6 @@ const RULES: readonly {
     ],
   },
   {
-    sentence: `no file has more than ${MAX_LINES} lines`,
-    rule: fileLength,
-    bad: [{ path: "lib/base/x.ts", text: "a\n".repeat(MAX_LINES + 1) }],
-    good: [{ path: "lib/base/x.ts", text: "a\n".repeat(MAX_LINES) }],
-  },
-  {
     sentence: "nothing is left to do",
     rule: noLeftovers,
     bad: [{ path: "lib/base/x.ts", text: "// TO" + "DO: more" }],
@@ -383,6 +370,12 @@ Deno.test("the rule can fail: what a PURE file imports from its own folder is pu
   assertEquals(pureImports(files), [
     "lib/queue/metadata/c.ts is pure and must not import lib/queue/client/routing.ts",
   ]);
+});
+
+Deno.test(`the rule can fail: no function has more than ${MAX_FUNCTION_LINES} lines`, () => {
+  const complaints = (lines: number) =>
+    Deno.lint.runPlugin(tidy, "lib/x.ts", `const a = () => {${"\n".repeat(lines - 1)}};`).length;
+  assertEquals([MAX_FUNCTION_LINES, MAX_FUNCTION_LINES + 1].map(complaints), [0, 1]);
 });
 
 function tree(): SourceFile[] {

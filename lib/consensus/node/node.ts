@@ -132,7 +132,7 @@ export class Node {
       requireKnownState: (state) => this.replicated.requireKnown(state),
       wantedLevel: () => this.foundedLevel,
     }, role);
-    const { directory, caller } = this.process;
+    const { caller } = this.process;
     this.service = new GroupService({
       clock: this.clock,
       random: options.random,
@@ -168,7 +168,13 @@ export class Node {
       process: this.process,
       afterMs: options.levelAfterMs,
     });
-    this.bootstrap = new Bootstrap({
+    this.bootstrap = this.newBootstrap(role);
+  }
+
+  private newBootstrap(role: string): Bootstrap {
+    const { options } = this;
+    const { directory, caller } = this.process;
+    return new Bootstrap({
       role,
       clock: this.clock,
       logger: options.logger,

@@ -123,10 +123,9 @@ export class Broker {
     }, "broker");
     const { directory, host, caller } = this.process;
     disk.begin(directory);
-    const { assignments } = this;
     this.hosting = new Hosting({
       ...options,
-      assignments,
+      assignments: this.assignments,
       disk,
       syncs,
       host,
@@ -136,19 +135,8 @@ export class Broker {
         takesPart: (question) => takesPart(this.queue, question),
       },
     });
-    const { replicaId: self } = directory;
     const { hosting, access } = this;
-    this.steering = new Steering({
-      self,
-      node: () => ({ name: options.name, address: this.process.address }),
-      hosting,
-      assignments,
-      caller,
-      clock,
-      logger,
-      electionTimeoutMs: options.electionTimeoutMs,
-      onFailed: (error) => this.fatal(error),
-    });
+    this.steering = this.newSteering();
     const activity = () => host.hasWoken ? null : this.steering.activity;
     this.reports = new Reports({ hosting, clock, activity });
     const queue = this.queue = Client.unconnected({
@@ -165,24 +153,7 @@ export class Broker {
     this.users = options.access !== undefined
       ? null
       : new UserCopy({ access, disk: options.disk, managers, clock, logger });
-    this.link = new ManagerLink({
-      managers,
-      clock,
-      logger,
-      registration: () => ({
-        id: options.name,
-        replicaId: self,
-        address: this.process.address,
-        rack: options.rack,
-        clusterId: directory.cluster,
-        server: options.server ?? "",
-      }),
-      heartbeat: () => this.heartbeat(),
-      onRegistered: ({ clusterId }) => directory.becomeMember(clusterId),
-      onAssignments: (assignments) => this.take(assignments),
-      onLevel: (level) => this.level = Math.max(this.level, level),
-      onRefused: (error) => this.fatal(error),
-    });
+    this.link = this.newLink();
     this.steering.onNews(() => this.link.reportNow());
     this.fetching = new Fetching(clock);
     this.metrics = new BrokerMetrics(clock);
@@ -194,6 +165,44 @@ export class Broker {
       partitions: () => this.hosting.partitions(),
       positions: this.positions,
       homes: this.homes,
+    });
+  }
+
+  private newSteering(): Steering {
+    const { options, hosting, assignments, clock } = this;
+    return new Steering({
+      self: this.process.directory.replicaId,
+      node: () => ({ name: options.name, address: this.process.address }),
+      hosting,
+      assignments,
+      caller: this.process.caller,
+      clock,
+      logger: options.logger,
+      electionTimeoutMs: options.electionTimeoutMs,
+      onFailed: (error) => this.fatal(error),
+    });
+  }
+
+  private newLink(): ManagerLink {
+    const { options, clock } = this;
+    const { directory } = this.process;
+    return new ManagerLink({
+      managers: this.queue.managers,
+      clock,
+      logger: options.logger,
+      registration: () => ({
+        id: options.name,
+        replicaId: directory.replicaId,
+        address: this.process.address,
+        rack: options.rack,
+        clusterId: directory.cluster,
+        server: options.server ?? "",
+      }),
+      heartbeat: () => this.heartbeat(),
+      onRegistered: ({ clusterId }) => directory.becomeMember(clusterId),
+      onAssignments: (assignments) => this.take(assignments),
+      onLevel: (level) => this.level = Math.max(this.level, level),
+      onRefused: (error) => this.fatal(error),
     });
   }
 

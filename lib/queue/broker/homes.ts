@@ -95,6 +95,32 @@ export class Homes {
 
   serve(rpc: Handlers<Call>): void {
     const { access, queue } = this.options;
+    this.serveWork(rpc);
+    this.handle(rpc, groupRequestMethod, (home, { method, request, asker }, call) => {
+      if (call.principal.kind !== "peer" && AUDITED.has(method)) {
+        const state = "managers note it in the audit log, and have to be asked";
+        throw new TrilogError("unauthorized", `Cannot ask for ${method}: ${state}`);
+      }
+      const made = speaking(call, asker, method);
+      return this.leadership(home).then(({ members }) => members.answer(method, request, made));
+    });
+    this.servePositions(rpc);
+    serveTransactions({
+      access,
+      queue,
+      handle: (method, run, reach) => this.handle(rpc, method, run, reach),
+      keeperOf: async (home) => (await this.leadership(home)).transactions,
+    });
+  }
+
+  /** A coordinator tells a home here what has ended. */
+  async closeTransactions(home: ServedPartition, ended: readonly EndedTransaction[]) {
+    const { transactions } = await this.leadership(home);
+    await transactions.close(ended);
+  }
+
+  private serveWork(rpc: Handlers<Call>): void {
+    const { access } = this.options;
     this.handle(rpc, workMethod, async (home, request, call) => {
       const { topics, settings } = request;
       for (const topic of topics) access.authorize(call.principal, "consume", topic);
@@ -149,27 +175,6 @@ export class Homes {
       const isVisible = (topic: string) => access.allows(call.principal, "consume", topic);
       return { groups: groups.filter(({ topics }) => topics.every(isVisible)) };
     });
-    this.handle(rpc, groupRequestMethod, (home, { method, request, asker }, call) => {
-      if (call.principal.kind !== "peer" && AUDITED.has(method)) {
-        const state = "managers note it in the audit log, and have to be asked";
-        throw new TrilogError("unauthorized", `Cannot ask for ${method}: ${state}`);
-      }
-      const made = speaking(call, asker, method);
-      return this.leadership(home).then(({ members }) => members.answer(method, request, made));
-    });
-    this.servePositions(rpc);
-    serveTransactions({
-      access,
-      queue,
-      handle: (method, run, reach) => this.handle(rpc, method, run, reach),
-      keeperOf: async (home) => (await this.leadership(home)).transactions,
-    });
-  }
-
-  /** A coordinator tells a home here what has ended. */
-  async closeTransactions(home: ServedPartition, ended: readonly EndedTransaction[]) {
-    const { transactions } = await this.leadership(home);
-    await transactions.close(ended);
   }
 
   private servePositions(rpc: Handlers<Call>): void {

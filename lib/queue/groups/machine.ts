@@ -237,9 +237,7 @@ export class GroupMachine implements StateMachine {
         const { lanes } = this.groups.get(command.group) ?? {};
         for (const { offset, ...place } of lanes === undefined ? [] : command.partitions) {
           if (lanes!.has(place.groupId)) continue;
-          const table = WorkTable.beginAt(offset);
-          this.addLane({ ...place, number: this.nextLane, group: command.group, table });
-          this.nextLane += 1;
+          this.newLane({ ...place, group: command.group, table: WorkTable.beginAt(offset) });
         }
         return true;
       }
@@ -247,9 +245,7 @@ export class GroupMachine implements StateMachine {
         const { group, groupId, lane } = command;
         if (this.groups.get(group)?.lanes.has(groupId) !== false) return true;
         const { topic, partition } = lane;
-        const table = WorkTable.of(lane);
-        this.addLane({ topic, partition, groupId, number: this.nextLane, group, table });
-        this.nextLane += 1;
+        this.newLane({ topic, partition, groupId, group, table: WorkTable.of(lane) });
         return true;
       }
       case "reset": {
@@ -258,9 +254,7 @@ export class GroupMachine implements StateMachine {
           const known = lanes!.get(place.groupId);
           if (known !== undefined) this.removeLane(known);
           if (offset === null) continue;
-          const table = WorkTable.beginAt(offset);
-          this.addLane({ ...place, number: this.nextLane, group: command.group, table });
-          this.nextLane += 1;
+          this.newLane({ ...place, group: command.group, table: WorkTable.beginAt(offset) });
         }
         return true;
       }
@@ -299,6 +293,11 @@ export class GroupMachine implements StateMachine {
         this.transactions.leap();
     }
     return true;
+  }
+
+  private newLane(lane: Omit<Lane, "number">): void {
+    this.addLane({ ...lane, number: this.nextLane });
+    this.nextLane += 1;
   }
 
   private addLane(lane: Lane): void {

@@ -110,6 +110,37 @@ async function numbersOf(view: ClusterView): Promise<Map<string, KafkaNode>> {
   return new Map(view.nodes(await view.read([])).map((node) => [node.replicaId, node]));
 }
 
+function listMovesHandler(
+  host: KafkaHost,
+  view: ClusterView,
+): Handler<"ListPartitionReassignments"> {
+  return async ({ topics: wanted }, { peer }) => {
+    const { partitions } = await statusOf(host);
+    const byIdentity = await numbersOf(view);
+    const numbers = (ids: readonly string[]) =>
+      ids.flatMap((id) => byIdentity.get(id)?.nodeId ?? []);
+    const isWanted = isNamed(
+      wanted?.map(({ name, partitionIndexes: indexes }) => ({ name, indexes })) ?? null,
+    );
+    const moving = partitions.filter((one) =>
+      isMoving(one) && isWanted(one.topic, one.partition) && peer.allows("consume", one.topic)
+    );
+    const topics = Map.groupBy(moving, ({ topic }) => topic);
+    return {
+      errorCode: kafkaError.none,
+      topics: [...topics].map(([name, moved]) => ({
+        name,
+        partitions: moved.map(({ partition: partitionIndex, replicas, voters }) => ({
+          partitionIndex,
+          replicas: numbers([...new Set([...replicas, ...voters])]),
+          addingReplicas: numbers(replicas.filter((id) => !voters.includes(id))),
+          removingReplicas: numbers(voters.filter((id) => !replicas.includes(id))),
+        })),
+      })),
+    };
+  };
+}
+
 function reassignmentHandlers(
   host: KafkaHost,
   view: ClusterView,
@@ -144,31 +175,7 @@ function reassignmentHandlers(
     await peer.managers.request(movePartitionMethod, request, CHANGE_MS);
   };
   return {
-    async ListPartitionReassignments({ topics: wanted }, { peer }) {
-      const { partitions } = await statusOf(host);
-      const byIdentity = await numbersOf(view);
-      const numbers = (ids: readonly string[]) =>
-        ids.flatMap((id) => byIdentity.get(id)?.nodeId ?? []);
-      const isWanted = isNamed(
-        wanted?.map(({ name, partitionIndexes: indexes }) => ({ name, indexes })) ?? null,
-      );
-      const moving = partitions.filter((one) =>
-        isMoving(one) && isWanted(one.topic, one.partition) && peer.allows("consume", one.topic)
-      );
-      const topics = Map.groupBy(moving, ({ topic }) => topic);
-      return {
-        errorCode: kafkaError.none,
-        topics: [...topics].map(([name, moved]) => ({
-          name,
-          partitions: moved.map(({ partition: partitionIndex, replicas, voters }) => ({
-            partitionIndex,
-            replicas: numbers([...new Set([...replicas, ...voters])]),
-            addingReplicas: numbers(replicas.filter((id) => !voters.includes(id))),
-            removingReplicas: numbers(voters.filter((id) => !replicas.includes(id))),
-          })),
-        })),
-      };
-    },
+    ListPartitionReassignments: listMovesHandler(host, view),
     async AlterPartitionReassignments({ topics }, context) {
       const status = await statusOf(host);
       const stretch = new Stretch(host.clock);

@@ -222,11 +222,6 @@ export class Manager {
   private serveAll(): void {
     const { rpc, machine } = this.options;
     const { leadership, brokers, gate } = this;
-    const mayAdminister = gate.topic("admin", ({ name }: { readonly name: string }) => name);
-    const ownTopic = (request: { readonly name: string }, call: Call) => {
-      mayAdminister(request, call);
-      if (request.name === protocol.HOMES_TOPIC) throw isInternal();
-    };
     serve(rpc, protocol.metadataMethod, (request, call: Call) => this.metadata(request, call));
     serve(
       rpc,
@@ -238,26 +233,7 @@ export class Manager {
       protocol.clusterStatusMethod,
       ({ consistency }, call: Call) => this.status(consistency, call),
     );
-    serveCommand(rpc, leadership, protocol.createTopicMethod, createTopic, (request, call) => {
-      ownTopic(request, call);
-      // A repeat takes no room: that of the first one may have been the last.
-      if (machine.state.requests.has(request.requestId)) return;
-      gate.requireRoom(request.name, request.partitions);
-    });
-    serve(rpc, protocol.openHomesMethod, async ({ topics }, call: Call) => {
-      await leadership.rightsKnown(call);
-      for (const topic of topics.length > 0 ? topics : [CLUSTER]) {
-        gate.require(call, "consume", topic);
-      }
-      await this.openHomes(call);
-      return {};
-    });
-    serveCommand(rpc, leadership, protocol.alterTopicMethod, alterTopic, (request, call) => {
-      ownTopic(request, call);
-      gate.requireRoom(request.name, (request.partitions ?? 0) - this.partitionsOf([request.name]));
-    });
-    serveCommand(rpc, leadership, protocol.deleteTopicMethod, deleteTopic, ownTopic);
-    serveTopicOptions(rpc, machine, leadership, gate);
+    this.serveTopics();
     serveHistory(rpc, machine);
     serveCommand(rpc, leadership, protocol.movePartitionMethod, place, gate.cluster);
     serveCommand(rpc, leadership, protocol.drainBrokerMethod, drain, gate.cluster);
@@ -294,6 +270,36 @@ export class Manager {
       (request, call: Call) => brokers.heartbeat(request, call),
       "peers",
     );
+  }
+
+  private serveTopics(): void {
+    const { rpc, machine } = this.options;
+    const { leadership, gate } = this;
+    const mayAdminister = gate.topic("admin", ({ name }: { readonly name: string }) => name);
+    const ownTopic = (request: { readonly name: string }, call: Call) => {
+      mayAdminister(request, call);
+      if (request.name === protocol.HOMES_TOPIC) throw isInternal();
+    };
+    serveCommand(rpc, leadership, protocol.createTopicMethod, createTopic, (request, call) => {
+      ownTopic(request, call);
+      // A repeat takes no room: that of the first one may have been the last.
+      if (machine.state.requests.has(request.requestId)) return;
+      gate.requireRoom(request.name, request.partitions);
+    });
+    serve(rpc, protocol.openHomesMethod, async ({ topics }, call: Call) => {
+      await leadership.rightsKnown(call);
+      for (const topic of topics.length > 0 ? topics : [CLUSTER]) {
+        gate.require(call, "consume", topic);
+      }
+      await this.openHomes(call);
+      return {};
+    });
+    serveCommand(rpc, leadership, protocol.alterTopicMethod, alterTopic, (request, call) => {
+      ownTopic(request, call);
+      gate.requireRoom(request.name, (request.partitions ?? 0) - this.partitionsOf([request.name]));
+    });
+    serveCommand(rpc, leadership, protocol.deleteTopicMethod, deleteTopic, ownTopic);
+    serveTopicOptions(rpc, machine, leadership, gate);
   }
 
   /** Groups are used for the first time: their homes are made like a topic. */

@@ -66,35 +66,7 @@ export function pictureOf(seen: Seen, servedBy: string, operations: boolean): Pi
     })),
     more: Math.max(0, findings.length - MOST_FINDINGS),
   });
-  for (const [at, manager] of status.managers.entries()) {
-    picture.set(`server/${manager.id}`, {
-      kind: "manager",
-      at,
-      address: manager.address,
-      role: stale ? "unknown" : manager.role,
-      state: !stale && isSilent(manager) ? "dead" : contactState(seen, manager.id),
-      heardMs: heardAt(atMs, manager.role === "leader" ? 0 : manager.lastHeardMs),
-      behind: manager.behind,
-      ...figuresOf(seen, manager.id),
-    });
-  }
-  for (const [at, broker] of status.brokers.entries()) {
-    const heard = brokerState(broker, status, stale);
-    const state = !stale && absenceOf(broker.id, evidence) === "full" ? "full" : heard;
-    picture.set(`server/${broker.id}`, {
-      kind: "broker",
-      at: status.managers.length + at,
-      address: broker.address,
-      rack: broker.rack,
-      state: state === "alive" || stale ? contactState(seen, broker.id) : state,
-      heardMs: heardAt(atMs, broker.lastHeartbeatMs),
-      led: broker.led,
-      hosted: broker.hosted,
-      draining: broker.draining,
-      dataBytes: stale ? null : roundedBytes(dataOf(broker.replicaId, status)),
-      ...figuresOf(seen, broker.id),
-    });
-  }
+  addServers(picture, seen);
   const behind = replicasBehind(seen);
   for (const [at, row] of partitionRows(status, null, stale).entries()) {
     const name = `${row.topic}/${row.partition}`;
@@ -125,6 +97,40 @@ export function pictureOf(seen: Seen, servedBy: string, operations: boolean): Pi
     picture.set(`group/${group}`, { ...summary, members, state: "work", lag: null, reads: [] });
   }
   return picture;
+}
+
+function addServers(picture: Map<string, Json>, seen: Seen): void {
+  const { evidence, atMs } = seen;
+  const { status, stale } = evidence;
+  for (const [at, manager] of status.managers.entries()) {
+    picture.set(`server/${manager.id}`, {
+      kind: "manager",
+      at,
+      address: manager.address,
+      role: stale ? "unknown" : manager.role,
+      state: !stale && isSilent(manager) ? "dead" : contactState(seen, manager.id),
+      heardMs: heardAt(atMs, manager.role === "leader" ? 0 : manager.lastHeardMs),
+      behind: manager.behind,
+      ...figuresOf(seen, manager.id),
+    });
+  }
+  for (const [at, broker] of status.brokers.entries()) {
+    const heard = brokerState(broker, status, stale);
+    const state = !stale && absenceOf(broker.id, evidence) === "full" ? "full" : heard;
+    picture.set(`server/${broker.id}`, {
+      kind: "broker",
+      at: status.managers.length + at,
+      address: broker.address,
+      rack: broker.rack,
+      state: state === "alive" || stale ? contactState(seen, broker.id) : state,
+      heardMs: heardAt(atMs, broker.lastHeartbeatMs),
+      led: broker.led,
+      hosted: broker.hosted,
+      draining: broker.draining,
+      dataBytes: stale ? null : roundedBytes(dataOf(broker.replicaId, status)),
+      ...figuresOf(seen, broker.id),
+    });
+  }
 }
 
 /**

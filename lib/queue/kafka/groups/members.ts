@@ -11,7 +11,7 @@ import {
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import type { Handler } from "../dispatcher.ts";
 import { kafkaError } from "../error_codes.ts";
-import type { KafkaResponse } from "../messages/mod.ts";
+import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
 import type { MemberRights } from "./rights.ts";
 import {
   askCoordinator,
@@ -35,6 +35,21 @@ const MOST_PROTOCOLS = 64;
 const ID_REQUIRED_FROM = 4;
 const NOTHING = new Uint8Array(0);
 
+/** The error code for a join that no group could take. */
+function faultOfJoin({ groupId, sessionTimeoutMs, protocols }: KafkaRequest<"JoinGroup">): number {
+  if (!isGroupName(groupId)) return kafkaError.invalidGroupId;
+  if (sessionTimeoutMs < SHORTEST_SESSION_MS || sessionTimeoutMs > LONGEST_SESSION_MS) {
+    return kafkaError.invalidSessionTimeout;
+  }
+  if (protocols.length > MOST_PROTOCOLS) {
+    return kafkaError.inconsistentGroupProtocol;
+  }
+  // The managers would refuse it, and there may be a million topics in it.
+  const saidBytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0);
+  if (saidBytes > limits.kafkaGroupBytes) return kafkaError.groupMaxSizeReached;
+  return kafkaError.none;
+}
+
 export function joinGroupHandler(host: GroupsHost, rights: MemberRights): Handler<"JoinGroup"> {
   const issued = new IssuedIds();
   return async (request, context) => {
@@ -50,16 +65,8 @@ export function joinGroupHandler(host: GroupsHost, rights: MemberRights): Handle
       memberId,
       members: [],
     });
-    if (!isGroupName(groupId)) return refuse(kafkaError.invalidGroupId);
-    if (sessionTimeoutMs < SHORTEST_SESSION_MS || sessionTimeoutMs > LONGEST_SESSION_MS) {
-      return refuse(kafkaError.invalidSessionTimeout);
-    }
-    if (request.protocols.length > MOST_PROTOCOLS) {
-      return refuse(kafkaError.inconsistentGroupProtocol);
-    }
-    // The managers would refuse it, and there may be a million topics in it.
-    const saidBytes = request.protocols.reduce((sum, { metadata }) => sum + metadata.length, 0);
-    if (saidBytes > limits.kafkaGroupBytes) return refuse(kafkaError.groupMaxSizeReached);
+    const fault = faultOfJoin(request);
+    if (fault !== kafkaError.none) return refuse(fault);
     const topics = request.protocols.flatMap(({ metadata }) =>
       subscribedTopics(request.protocolType, metadata)
     );

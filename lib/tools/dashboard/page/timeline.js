@@ -122,6 +122,19 @@ function Axis({ fromMs, untilMs, x, y, right }) {
   );
 }
 
+/** Where a key leads from the moment `now`: null is the present, undefined nowhere. */
+function momentAfter(key, states, now, untilMs) {
+  return {
+    ArrowLeft: () => states.findLast(({ timeMs }) => timeMs < now)?.timeMs,
+    ArrowRight: () => states.find(({ timeMs }) => timeMs > now)?.timeMs ?? null,
+    PageUp: () => now - 3_600_000,
+    PageDown: () => Math.min(untilMs, now + 3_600_000),
+    Home: () => states[0]?.timeMs,
+    End: () => null,
+    Escape: () => null,
+  }[key]?.();
+}
+
 /** `chosenMs`: the moment that is shown; `choose` gets another one, or null for the present. */
 export function Timeline({ states, acts, fromMs, untilMs, chosenMs, choose }) {
   const [box, width] = useWidth();
@@ -147,16 +160,7 @@ export function Timeline({ states, acts, fromMs, untilMs, chosenMs, choose }) {
     if (at >= left) choose(fromMs + (at - left) / (right - left) * (untilMs - fromMs));
   };
   const move = (event) => {
-    const now = chosenMs ?? untilMs;
-    const target = {
-      ArrowLeft: () => states.findLast(({ timeMs }) => timeMs < now)?.timeMs,
-      ArrowRight: () => states.find(({ timeMs }) => timeMs > now)?.timeMs ?? null,
-      PageUp: () => now - 3_600_000,
-      PageDown: () => Math.min(untilMs, now + 3_600_000),
-      Home: () => states[0]?.timeMs,
-      End: () => null,
-      Escape: () => null,
-    }[event.key]?.();
+    const target = momentAfter(event.key, states, chosenMs ?? untilMs, untilMs);
     if (target === undefined) return;
     event.preventDefault();
     choose(target);
