@@ -109,7 +109,8 @@ export class GroupService {
   }
 
   /**
-   * The same for several commands, in their order; each has an outcome of its own. Rejects with
+   * The same for several commands. Their outcomes are in their order, but they may take effect in
+   * any: they are a client's concurrent calls, and may go into several entries. Rejects with
    * `overloaded` where those that wait take too much memory.
    */
   commands(

@@ -152,7 +152,6 @@ export const createTopicMethod = commandMethod(
   }),
   changed,
 );
-export type CreateTopicRequest = RequestOf<typeof createTopicMethod>;
 
 export const alterTopicMethod = commandMethod(
   "manager.alter_topic",

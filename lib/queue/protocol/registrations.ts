@@ -45,7 +45,6 @@ export const registrationMethod = method(
 export type RegistrationAnswer = AnswerOf<typeof registrationMethod>;
 
 const former = t.record({ topic: t.text });
-export type FormerRegistration = t.Decoded<typeof former>;
 
 /** Retires a consumer; to be repeated without harm. */
 export const retireConsumerMethod = method(
