@@ -13,11 +13,15 @@ Deno.test("a partition gets the cluster's level when it is next written to, with
     await eventually("b1 hears of it", () => cluster.get("b1").broker.level === 2 || null);
     assertEquals(levels(), [1, 1, 1], "a quiet partition is left alone");
     // It waits for the homes of groups.
-    let offset = 2;
     await eventually("all replicas have it", async () => {
-      assertEquals((await cluster.produce("b1", batchOf(1))).baseOffset, offset++);
+      await cluster.deliver(batchOf(1));
       return levels().join() === "2,2,2" || null;
     });
+    // A batch that was answered too late may be there twice, so the log says which offsets were taken.
+    const last = await cluster.deliver(batchOf(1));
+    const messages = await eventually("all", () => cluster.messages(cluster.leaders()[0]));
+    const offsets = messages.map((message) => parseInt(message));
+    assertEquals(offsets, Array.from({ length: last + 1 }, (_, at) => at));
     assertEquals(cluster.get("b3").broker.process.directory.level, 2);
   });
 });
