@@ -5,6 +5,8 @@
  * where it installs the repository itself (`package.json`).
  */
 
+import { existsSync } from "node:fs";
+
 const ROOT = import.meta.dirname!;
 const DIST = `${ROOT}/dist`;
 const ENTRY = "lib/queue/client/mod.ts";
@@ -60,6 +62,10 @@ async function makeTypes(work: string, configuration: Configuration): Promise<st
   await run(source, Deno.execPath(), "pack", ...flags);
   await run(work, "tar", "-xzf", archive);
   Deno.renameSync(`${work}/package`, `${work}/types`);
+  if (!existsSync(`${work}/types/${ENTRY.replace(/ts$/, "d.ts")}`)) {
+    const state = `what ${ENTRY} exports needs types that are written out`;
+    throw new Error(`Cannot make package: ${state}; deno pack without --quiet names them`);
+  }
   return `${work}/types`;
 }
 
@@ -199,20 +205,11 @@ async function main(): Promise<void> {
     await run(work, "tar", "-czf", `${work}/archive.tgz`, "package");
     const archive = `${DIST}/trilog-${version}.tgz`;
     Deno.renameSync(`${work}/archive.tgz`, archive);
-    if (existsFolder(`${DIST}/package`)) Deno.removeSync(`${DIST}/package`, { recursive: true });
+    if (existsSync(`${DIST}/package`)) Deno.removeSync(`${DIST}/package`, { recursive: true });
     Deno.renameSync(`${work}/package`, `${DIST}/package`);
     console.log(`${archive}\n${DIST}/package`);
   } finally {
     Deno.removeSync(work, { recursive: true });
-  }
-}
-
-function existsFolder(path: string): boolean {
-  try {
-    return Deno.statSync(path).isDirectory;
-  } catch (thrown) {
-    if (thrown instanceof Deno.errors.NotFound) return false;
-    throw thrown;
   }
 }
 

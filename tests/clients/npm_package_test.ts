@@ -45,7 +45,8 @@ async function repository(harness: Harness): Promise<string> {
   const own = JSON.parse(Deno.readTextFileSync(join(ROOT, "deno.json")));
   assertEquals(own.version, JSON.parse(Deno.readTextFileSync(join(ROOT, "package.json"))).version);
   const files = ["deno.json", "deno.lock", "package.json", "main.ts", "compile.sh", "LICENSE"];
-  for (const name of [...files, "package_client.ts", "lib", "cmd", "README.md", ".gitignore"]) {
+  const folders = ["lib", "cmd", "tests", "docs"];
+  for (const name of [...files, ...folders, "package_client.ts", "README.md", ".gitignore"]) {
     copySync(join(ROOT, name), join(directory, name));
   }
   const author = ["-c", "user.name=test", "-c", "user.email=test@example.org"];

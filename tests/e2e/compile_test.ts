@@ -19,9 +19,8 @@ exec "${Deno.execPath()}" "$@"
 Deno.test("where deno's compiler fails a file is made that unpacks itself", async () => {
   await withHarness(async (harness) => {
     const copy = harness.temporaryDirectory();
-    for (
-      const name of ["lib", "cmd", "main.ts", "deno.json", "deno.lock", "compile.sh", "LICENSE"]
-    ) {
+    const files = ["main.ts", "deno.json", "deno.lock", "compile.sh", "LICENSE"];
+    for (const name of [...files, "lib", "cmd", "tests", "docs"]) {
       copySync(join(ROOT, name), join(copy, name));
     }
     const deno = join(copy, "deno");

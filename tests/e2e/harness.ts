@@ -79,7 +79,7 @@ function newestSourceMs(): number {
     newest = Math.max(newest, Deno.statSync(path).mtime?.getTime() ?? 0);
   };
   for (const file of ["main.ts", "deno.json", "deno.lock", "compile.sh"]) see(join(ROOT, file));
-  for (const folder of ["lib", "cmd"]) {
+  for (const folder of ["lib", "cmd", "tests/scenarios", "docs/course"]) {
     for (const { path } of walkSync(join(ROOT, folder), { includeDirs: false })) see(path);
   }
   return newest;

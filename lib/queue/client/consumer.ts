@@ -27,10 +27,26 @@ import { RebalanceListeners } from "./rebalance_listeners.ts";
 /** What a consumer needs of its client; tests put a cluster of their own behind it. */
 export type ConsumerAccess = PartitionRequests & GroupAccess;
 
+/** What a transaction uses of a partition; the package's declarations name nothing of the protocol. */
+export interface UncommittedPartition {
+  readonly topic: string;
+  readonly partition: number;
+  readonly groupId: string;
+  readonly handedOut: {
+    readonly generation: number;
+    readonly member: string;
+    readonly born: number;
+    readonly offset: number;
+  };
+  committedElsewhere(offset: number): void;
+  handOutAgain(): void;
+  end(): void;
+}
+
 /** For a transaction that is made of it. */
-export interface HandedOut {
+export interface Uncommitted {
   /** Those with messages that are not committed. */
-  readonly partitions: readonly ConsumedPartition[];
+  readonly partitions: readonly UncommittedPartition[];
   /** Others have gone to another member before that, which will hand them out again. */
   readonly lost: TrilogError | null;
 }
@@ -223,7 +239,7 @@ export class Consumer implements AsyncIterable<Message> {
    *
    * @internal
    */
-  handedOut(): HandedOut {
+  handedOut(): Uncommitted {
     if (this.settings.autoCommit) {
       const state = "its consumer commits by itself: give it autoCommit false";
       throw new TrilogError("invalid_argument", `Cannot commit in a transaction: ${state}`);

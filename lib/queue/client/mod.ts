@@ -149,7 +149,7 @@ export { type Fetched, PartitionReader, type ReaderOptions } from "./partition_r
 export { Producer } from "./producer.ts";
 export type { Delivered, DeliveryCallback, ProducerOptions } from "./producer_options.ts";
 export type { Job, PauseOptions } from "./job.ts";
-export { Transaction } from "./transaction.ts";
+export type { Transaction } from "./transaction.ts";
 export type { TransactionOptions } from "./transactions.ts";
 export { Worker } from "./worker.ts";
 export type { WorkOptions } from "./work_options.ts";

@@ -58,28 +58,27 @@ interface Outlet {
 }
 
 /** One transaction; `client.transaction` makes it, and ends it when its function has resolved. */
-export class Transaction {
+export interface Transaction {
+  /**
+   * Adds a message, which readers see when the transaction is committed. Resolves when there is room for
+   * the next one. What fails fails the whole transaction, awaited or not.
+   */
+  produce(topic: string, message: OutgoingMessage): Promise<void>;
+}
+
+export class OpenTransaction implements Transaction {
   private readonly outlets = new Map<string, Outlet>();
   /** All that was produced up to now, in this order. */
   private produced: Promise<void> = Promise.resolve();
   private isOver = false;
-  /**
-   * Whether the coordinator may know of it.
-   *
-   * @internal
-   */
+  /** Whether the coordinator may know of it. */
   hasBegun = false;
 
-  /** @internal */
   constructor(
     private readonly owner: TransactionOwner,
     private readonly producer: ProducerIdentity,
   ) {}
 
-  /**
-   * Adds a message, which readers see when the transaction is committed. Resolves when there is room for
-   * the next one. What fails fails the whole transaction, awaited or not.
-   */
   produce(topic: string, message: OutgoingMessage): Promise<void> {
     if (this.isOver) {
       const state = "its function has ended; await what it produces";
@@ -91,11 +90,7 @@ export class Transaction {
     return this.produced;
   }
 
-  /**
-   * Sends all that is left, and offsets that are to count with it; then it can be committed.
-   *
-   * @internal
-   */
+  /** Sends all that is left, and offsets that are to count with it; then it can be committed. */
   async finish(ofGroup: GroupOffsets | null): Promise<void> {
     this.isOver = true;
     await this.produced;
@@ -106,11 +101,7 @@ export class Transaction {
     await Promise.all(work);
   }
 
-  /**
-   * Takes no more messages.
-   *
-   * @internal
-   */
+  /** Takes no more messages. */
   end(): void {
     this.isOver = true;
   }

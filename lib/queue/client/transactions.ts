@@ -12,11 +12,11 @@ import {
   type ProducerIdentity,
 } from "../protocol/mod.ts";
 import type { TransactionAccess } from "./access.ts";
-import type { Consumer, HandedOut } from "./consumer.ts";
+import type { Consumer, Uncommitted } from "./consumer.ts";
 import { askHome, homeOf } from "./homes.ts";
 import { choiceOption, numberOption } from "./options.ts";
 import { Partitioner } from "./partitioner.ts";
-import { Transaction } from "./transaction.ts";
+import { OpenTransaction, type Transaction } from "./transaction.ts";
 
 /** How a transaction is made; all have defaults. */
 export interface TransactionOptions {
@@ -43,7 +43,7 @@ const DECISION_MS = 30_000;
 
 /** How a transaction has ended; `unknown`: its coordinator did not answer. */
 type Outcome = "committed" | "aborted" | "unknown";
-const NOTHING: HandedOut = { partitions: [], lost: null };
+const NOTHING: Uncommitted = { partitions: [], lost: null };
 
 export class Transactions {
   private readonly partitioner: Partitioner;
@@ -114,11 +114,11 @@ class Writer {
     { timeoutMs, compression }: Settings,
   ): Promise<T> {
     const { client, partitioner, id } = this;
-    let transaction: Transaction | null = null;
+    let transaction: OpenTransaction | null = null;
     let outcome: Outcome = "aborted";
     try {
       const producer = await this.begin(timeoutMs);
-      transaction = new Transaction({ client, partitioner, id, compression }, producer);
+      transaction = new OpenTransaction({ client, partitioner, id, compression }, producer);
       const result = await work(transaction);
       const { partitions, lost } = consumer?.handedOut() ?? NOTHING;
       if (lost !== null) throw lost;

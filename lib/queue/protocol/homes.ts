@@ -130,15 +130,20 @@ export const keptPositionsMethod = readMethod(
 );
 
 /** A caller for whom a server of the cluster asks: who it has proved to be, and from where it calls. */
+export interface Asker {
+  readonly kind: "peer" | "client" | "user" | "anonymous";
+  /** Name of the user; "" for the others. */
+  readonly user: string;
+  /** Address of the client. */
+  readonly from: string;
+}
+
 export const askerFields = {
   kind: t.word("peer", "client", "user", "anonymous"),
-  /** Name of the user; "" for the others. */
   user: t.label,
-  /** Address of the client. */
   from: t.text,
 } as const;
 export const asker = t.record(askerFields);
-export type Asker = t.Decoded<typeof asker>;
 
 /**
  * What the members of consumer groups ask for, and who looks at them. Each request is that of a method
