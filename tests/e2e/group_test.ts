@@ -148,7 +148,8 @@ test("a member that is killed (-9) loses its partitions when its session ends", 
 
 test("after a kill -9 the next run waits for what the dead member had", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic, 1);
-  const victim = new GroupMember(cluster, topic, group, "--session-timeout", "9s");
+  // Its session outlasts the start of two commands, on a busy machine too.
+  const victim = new GroupMember(cluster, topic, group, "--session-timeout", "25s");
   await settled(cluster, group, 1);
   await victim.process.kill();
   await produce(cluster, topic, 1, 10);
