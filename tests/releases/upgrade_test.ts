@@ -71,7 +71,8 @@ class Load {
     clearInterval(this.timer);
     await this.producer.endInput().catch(() => {});
     assertEquals(await this.producer.status(), 0, this.producer.text("stderr"));
-    await this.passes();
+    const lines = this.consumer.lines("stdout");
+    await eventually("the last message", () => lines.length >= this.sent || null, 120_000);
     assertEquals(this.consumer.lines("stdout"), this.expected);
     assert(!this.consumer.exited, this.consumer.text("stderr"));
   }

@@ -88,6 +88,11 @@ export class MovedGroups {
     return (replica?.level ?? FIRST_LEVEL) >= HOMES_SINCE;
   }
 
+  /** Whether homes may have taken groups over: what a request finds here after a wait says nothing. */
+  private get mayBeForgotten(): boolean {
+    return this.areMoved && this.options.machine.state.topics.has(HOMES_TOPIC);
+  }
+
   /** That of this manager, which has no duties for groups once they have moved. */
   private readonly leadership: GroupLeadership;
 
@@ -99,7 +104,11 @@ export class MovedGroups {
         return termOf();
       },
       onChange: (listener) => leadership.onChange(listener),
-      require: (act) => leadership.require(act),
+      require: (act) => {
+        leadership.require(act);
+        if (!this.mayBeForgotten) return;
+        throw new TrilogError("unavailable", `Cannot ${act}: homes coordinate groups from now on`);
+      },
       run: (...given) => leadership.run(...given),
       barrier: (...given) => leadership.barrier(...given),
       rightsKnown: (call) => leadership.rightsKnown(call),
@@ -113,9 +122,9 @@ export class MovedGroups {
       const answer = run(request, call);
       if (!method.isRead) return answer;
       // What was read here may be older than what a home has by now.
-      return answer.then((known) =>
-        this.areMoved ? this.answerMoved(method, run, request, call) : known
-      );
+      const unlessMoved = () =>
+        this.areMoved ? this.answerMoved(method, run, request, call) : answer;
+      return answer.then(unlessMoved, unlessMoved);
     }, reach);
   };
 

@@ -74,6 +74,26 @@ Deno.test("live members go on when homes take over, whenever a home's leader die
   }
 });
 
+Deno.test("a heartbeat that a manager holds back while a home takes over costs no membership", async () => {
+  const managers = managersWithHomes();
+  await KafkaMembers.with(async (members) => {
+    await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
+    const before = await managers.clock.settle(beat(members, "a"));
+    const { generation } = before;
+    const request = { group: "own", member: "a", generation, released: [], instance: null };
+    const held = managers.call(groupHeartbeatMethod, { ...request, maxWaitMs: 8 * second });
+    const refusal = assertRejects(() => held, TrilogError);
+    await managers.pass(second);
+    managers.level = 2;
+    await managers.ask(openHomesMethod, { topics: ["t"] });
+    await managers.ask(listGroupsMethod, { consistency });
+    const { code, retryable } = await managers.clock.settle(refusal);
+    assertEquals(managers.state.groups.size, 0, "managers have forgotten the group");
+    assertEquals([code, retryable], ["unavailable", true]);
+    assertEquals(await managers.clock.settle(beat(members, "a")), before);
+  }, managers);
+});
+
 Deno.test("a request that crosses the level's rise is carried out once", async () => {
   const managers = managersWithHomes();
   await KafkaMembers.with(async (members) => {
