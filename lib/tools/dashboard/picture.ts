@@ -8,7 +8,7 @@ import type {
   WorkSummary,
 } from "../../queue/protocol/mod.ts";
 import { explainCluster } from "../explain/cluster.ts";
-import { copied } from "../explain/wording.ts";
+import { bootstrapWords, copied } from "../explain/wording.ts";
 import {
   brokerState,
   clusterState,
@@ -59,6 +59,7 @@ export function pictureOf(seen: Seen, servedBy: string, operations: boolean): Pi
     stale,
     source,
     operations,
+    bootstrap: bootstrapWords(status.managers),
     findings: findings.slice(0, MOST_FINDINGS).map(({ ageMs, command, ...finding }) => ({
       command: command && copied(command, status.managers),
       ...finding,
@@ -117,8 +118,11 @@ function addServers(picture: Map<string, Json>, seen: Seen): void {
   for (const [at, broker] of status.brokers.entries()) {
     const heard = brokerState(broker, status, stale);
     const state = !stale && absenceOf(broker.id, evidence) === "full" ? "full" : heard;
+    // A `trilog server` is both, and has one card.
+    const role = status.managers.find(({ id }) => id === broker.id)?.role;
     picture.set(`server/${broker.id}`, {
       kind: "broker",
+      ...(role === undefined ? {} : { role: stale ? "unknown" : role }),
       at: status.managers.length + at,
       address: broker.address,
       rack: broker.rack,
@@ -165,7 +169,7 @@ function replicasBehind({ figures, evidence: { status } }: Seen) {
 
 /** Bytes of the logs that a broker has a copy of. */
 function dataOf(replicaId: string, { partitions }: ClusterStatus): number {
-  return partitions.filter(({ voters }) => voters.includes(replicaId))
+  return partitions.filter(({ voters, replicas }) => [...voters, ...replicas].includes(replicaId))
     .reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 }
 

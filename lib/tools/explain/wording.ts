@@ -15,15 +15,19 @@ const LEVEL_WORDS: Readonly<Record<Level, string>> = {
 
 const usualManagers: readonly string[] = bootstrapFlags.bootstrap.default.split(",");
 
-/**
- * A command to be copied, with the managers that it has to ask: it may be run in another terminal, or
- * on another machine. Those that commands ask by themselves are left out.
- */
-export function copied(command: string, managers: readonly { readonly address: string }[]): string {
+type Managers = readonly { readonly address: string }[];
+
+/** What follows a command so that it asks these managers; nothing where it does so by itself. */
+export function bootstrapWords(managers: Managers): string {
   const addresses = managers.map(({ address }) => address);
+  const isUsual = addresses.some((address) => usualManagers.includes(address));
+  return isUsual ? "" : ` --bootstrap ${addresses.join(",")}`;
+}
+
+/** A command to be copied: it may be run in another terminal, or on another machine. */
+export function copied(command: string, managers: Managers): string {
   const asks = /^trilog (topic|cluster|group) (?!.*--bootstrap)/.test(command);
-  if (!asks || addresses.some((address) => usualManagers.includes(address))) return command;
-  return `${command} --bootstrap ${addresses.join(",")}`;
+  return asks ? `${command}${bootstrapWords(managers)}` : command;
 }
 
 /** Each finding as its statement, the fact with its age, and what helps; `width` in columns. */

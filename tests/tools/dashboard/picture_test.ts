@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import type { JsonFields } from "../../../lib/queue/http/message.ts";
 import { pictureOf, type Seen } from "../../../lib/tools/dashboard/picture.ts";
 import type { Contact } from "../../../lib/tools/explain/evidence.ts";
-import { cluster, manager } from "../../queue/manager/status_fixture.ts";
+import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
 
 const contact = (failure: string | null): Contact => ({ failure, ageMs: 200, freeBytes: null });
 
@@ -57,4 +57,20 @@ Deno.test("work groups are among the groups", () => {
   const row = pictureOf(seen(false), "m1", false).get("group/mail");
   const group = { partitions: 3, topics: ["jobs"], members: 2, state: "work", lag: null };
   assertEquals(row, { ...group, reads: [] });
+});
+
+Deno.test("a server has one card for its manager and its broker, and a copy without a vote has data", () => {
+  const { evidence, ...rest } = seen(false);
+  const status = cluster({
+    managers: [
+      manager("s1", { role: "leader" }),
+      manager("s2", { role: "learner" }),
+    ],
+    brokers: ["s1", "s2"].map((id) => broker(id, { address: `${id}:9001` })),
+    partitions: [partition({ leader: "r-s1", replicas: ["r-s1", "r-s2"], voters: ["r-s1"] })],
+  });
+  const picture = pictureOf({ ...rest, evidence: { ...evidence, status } }, "s1", false);
+  const { role, hosted, dataBytes } = picture.get("server/s2") as JsonFields;
+  assertEquals([role, hosted, dataBytes], ["learner", 2, 3_150_000]);
+  assertEquals((picture.get("cluster") as JsonFields).bootstrap, " --bootstrap s1:9001,s2:9001");
 });

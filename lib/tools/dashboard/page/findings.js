@@ -1,9 +1,15 @@
 // What is wrong, why, and what helps: the worst first, as `trilog explain` has it.
 
 import { html } from "./preact.js";
+import { store } from "./store.js";
 import { ago, Badge, Command } from "./parts.js";
 
 export const WORDS = { fine: "Healthy", busy: "Busy", suspect: "Suspect", trouble: "Trouble" };
+
+/** A command of `trilog` for the cluster that the page shows. */
+export function ClientCommand({ words }) {
+  return html`<${Command} text=${`trilog ${words}${store.entries.get("cluster").bootstrap}`} />`;
+}
 
 /** `children` come after the first finding; `level` may be worse than the findings say. */
 export function Findings({ findings: [first, ...rest], level = first.level, children }) {

@@ -2,7 +2,8 @@
 
 import { html } from "./preact.js";
 import { entriesOf, store } from "./store.js";
-import { ago, Badge, Command, duration, Note, Sparkline, useAnswer, whole } from "./parts.js";
+import { ago, Badge, duration, Note, Sparkline, useAnswer, whole } from "./parts.js";
+import { ClientCommand } from "./findings.js";
 import { Table } from "./table.js";
 import { behindFor } from "./topics.js";
 import { Work } from "./work.js";
@@ -11,7 +12,7 @@ export function Groups({ rest: [chosen] }) {
   const groups = entriesOf("group");
   if (groups.length === 0) {
     return html`<${Note} kind="empty">No group has consumed anything yet.
-      <${Command} text="trilog consume TOPIC --group NAME --follow" /><//>`;
+      <${ClientCommand} words="consume TOPIC --group NAME --follow" /><//>`;
   }
   const Chosen = groups.find(({ id }) => id === chosen)?.state === "work" ? Work : Group;
   return html`

@@ -2,14 +2,13 @@
 
 import { Component, html, useState } from "./preact.js";
 import { entriesOf, store } from "./store.js";
-import { Findings } from "./findings.js";
+import { ClientCommand, Findings } from "./findings.js";
 import { TopicBars } from "./topic_bars.js";
 import {
   ago,
   Badge,
   brief,
   bytes,
-  Command,
   duration,
   milliseconds,
   Note,
@@ -56,6 +55,7 @@ export function figuresOf({ kind, role, heardMs, syncP99Ms, commitP99Ms, ...more
   const rows = kind === "manager"
     ? [["Role", role], ["Behind", more.behind === null ? "–" : `${whole(more.behind)} entries`]]
     : [["Leads", whole(more.led)], ["Holds", whole(more.hosted)]];
+  if (kind === "broker" && role !== undefined) rows.unshift(["Manager", role]);
   // Without a majority no manager says when it heard a server.
   const heard = store.entries.get("cluster").stale ? "–" : ago(heardMs);
   rows.push(["Heard", heard], ["Sync, 99 %", milliseconds(syncP99Ms)]);
@@ -67,6 +67,17 @@ export function figuresOf({ kind, role, heardMs, syncP99Ms, commitP99Ms, ...more
   return rows;
 }
 
+/** A broker that has a manager's role, too, is a `trilog server`. */
+export function kindName({ kind, role }) {
+  return kind === "broker" && role !== undefined ? "server" : kind;
+}
+
+/** Whether a replica is the second of two, which never votes. */
+export function isSpareCopy(id, { state, replicas, voters }) {
+  return replicas.length === 2 && state !== "moving" && replicas.includes(id) &&
+    !voters.includes(id);
+}
+
 function Server({ id, kind, address, state, ...more }) {
   return html`
     <article class="card server ${kind} ${state}">
@@ -76,9 +87,10 @@ function Server({ id, kind, address, state, ...more }) {
         <span class="badge">draining</span>
       `}</h3>
       <p
-        class="small soft">${kind} at <span class="mono">${address}</span>${more.rack
-          ? `, rack ${more.rack}`
-          : ""}</p>
+        class="small soft">${kindName({
+          kind,
+          ...more,
+        })} at <span class="mono">${address}</span>${more.rack ? `, rack ${more.rack}` : ""}</p>
       <dl>${figuresOf({ kind, ...more }).map(([name, value]) =>
         html`
           <div key=${name}>
@@ -104,7 +116,7 @@ function Replicas({ servers }) {
     topics.size === 0
       ? html`
         <${Note}
-          kind="empty">There are no topics yet. <${Command} text="trilog topic create NAME" /><//>
+          kind="empty">There are no topics yet. <${ClientCommand} words="topic create NAME" /><//>
       `
       : html`<p class="legend small soft"><i class="cell leader"></i> leads <i class="cell follower"></i> in sync
       <i class="cell behind"></i> behind <i class="cell missing"></i> missing <i class="cell moving"></i> on the way <i class="cell none"></i> none.
@@ -170,7 +182,7 @@ class Column extends Component {
       const isVoter = voters.includes(id);
       if (!isVoter && !replicas.includes(id)) return "none";
       if (lost.includes(id) || quarantined.includes(id)) return "missing";
-      if (!isVoter || !replicas.includes(id)) return "moving";
+      if (isVoter !== replicas.includes(id) && !isSpareCopy(id, row)) return "moving";
       return id === leader ? "leader" : id in behind ? "behind" : "follower";
     };
     const late = Object.entries(behind).map(([id, entries]) =>

@@ -4,15 +4,19 @@ import { html } from "./preact.js";
 import { entriesOf, store } from "./store.js";
 import { Badge, Note } from "./parts.js";
 import { Reason } from "./findings.js";
-import { figuresOf } from "./overview.js";
+import { figuresOf, isSpareCopy, kindName } from "./overview.js";
 import { PartitionTable } from "./topics.js";
 
+const TITLES = { manager: "Manager", broker: "Broker", server: "Server" };
+
 /** What a replica on this broker is to its partition. */
-function roleOf(id, { leader, voters, replicas, quarantined, repairing, behind }) {
+function roleOf(id, row) {
+  const { leader, voters, replicas, quarantined, repairing, behind } = row;
   if (quarantined.includes(id)) return "damaged";
   if (repairing.includes(id)) return "repairs its log";
   if (leader === id) return "leads";
   if (!replicas.includes(id)) return "leaves";
+  if (isSpareCopy(id, row)) return "has a copy and no vote";
   if (!voters.includes(id)) return "is being made";
   return id in behind ? "behind" : "follows";
 }
@@ -30,7 +34,7 @@ export function Server({ rest: [id] }) {
   const role = { title: `On ${id}`, value: (row) => roleOf(id, row) };
   return html`
     <section class="card">
-      <h2>${server.kind === "manager" ? "Manager" : "Broker"} ${id} <${Badge} state=${server
+      <h2>${TITLES[kindName(server)]} ${id} <${Badge} state=${server
         .state} /></h2>
       <p class="small soft">at <span class="mono">${server.address}</span>${server.rack
         ? `, rack ${server.rack}`

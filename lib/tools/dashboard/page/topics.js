@@ -2,7 +2,8 @@
 
 import { html } from "./preact.js";
 import { entriesOf } from "./store.js";
-import { Badge, bytes, Command, Note, span, useAnswer, whole } from "./parts.js";
+import { Badge, bytes, Note, span, useAnswer, whole } from "./parts.js";
+import { ClientCommand } from "./findings.js";
 import { Messages, Search } from "./messages.js";
 import { Table } from "./table.js";
 
@@ -73,7 +74,7 @@ function TopicList({ partitions }) {
   if (topics.length === 0) {
     return html`
       <${Note}
-        kind="empty">There are no topics yet. <${Command} text="trilog topic create NAME" /><//>
+        kind="empty">There are no topics yet. <${ClientCommand} words="topic create NAME" /><//>
     `;
   }
   const rows = topics.map(([topic, rows]) => ({ topic, rows }));
