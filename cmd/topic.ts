@@ -53,7 +53,9 @@ const KEPT_UNTIL_DONE = { name: UNTIL_DONE, value: "true" } as const;
 const create = managersCommand({
   name: "create",
   summary: "create a topic",
-  details: "Each partition has three replicas; three brokers are needed, two of them alive.",
+  details:
+    "Each partition has three replicas, on three brokers of which two must be alive. One or\n" +
+    "two servers keep as many copies, and get more when others join.",
   examples: [
     "trilog topic create logs",
     "trilog topic create orders --partitions 12 --retention-time 7d --retention-bytes 10GiB",
@@ -227,7 +229,8 @@ async function readTopics(ask: Ask, names: readonly string[] | null) {
 async function readTopic(ask: Ask, act: string, name: string): Promise<TopicMetadata> {
   const topic = (await readTopics(ask, null)).find((topic) => topic.name === name);
   if (topic !== undefined) return topic;
-  throw new TrilogError("no_such_topic", `Cannot ${act} topic ${name}: there is no such topic`);
+  const state = `there is no such topic; trilog topic create ${name} makes it`;
+  throw new TrilogError("no_such_topic", `Cannot ${act} topic ${name}: ${state}`);
 }
 
 /** Settings beside retention; managers of earlier releases have none. */
