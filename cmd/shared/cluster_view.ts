@@ -1,12 +1,12 @@
 /** PURE. The status of a cluster as text to read at a glance, and as JSON for scripts. */
 
 import { TrilogError } from "../../lib/base/errors.ts";
-import { limits } from "../../lib/base/limits.ts";
 import {
   type BrokerState,
   brokerState,
   type ClusterState,
   clusterState,
+  fewCopies,
   isSilent,
   neededBrokers,
   partitionRows,
@@ -145,13 +145,10 @@ function partitionsPart(states: readonly PartitionState[]): string {
   return `${all}: ${troubled.map(([state, count]) => `${count} ${state}`).join(", ")}`;
 }
 
-/** With three copies any broker may be lost; fewer are worth a word. */
 function copiesPart({ partitions }: ClusterStatus): string[] {
-  const fewest = Math.min(...partitions.map(({ replicas }) => replicas.length));
-  if (fewest >= limits.partitionReplicas) return [];
-  const have = fewest === 1 ? "have one copy" : `have ${fewest} copies`;
-  const short = partitions.filter(({ replicas }) => replicas.length === fewest).length;
-  return [`${short === partitions.length ? "all" : short} ${have}`];
+  const few = fewCopies(partitions);
+  if (few === null) return [];
+  return [`${few.count === partitions.length ? "all" : few.count} have ${few.text}`];
 }
 
 function topicLines(status: ClusterStatus, stale: boolean, width: number): string[] {

@@ -11,12 +11,14 @@ import { counted, roundedDuration, roundedSize } from "../cli/units.ts";
 import {
   type BrokerState,
   brokerState,
+  fewCopies,
+  isOfServer,
   isOfUsers,
   isSilent,
   neededBrokers,
   partitionState,
 } from "./cluster_state.ts";
-import { clientCommand, resumeServer, startBroker } from "./commands.ts";
+import { clientCommand, joinServer, resumeBroker, startBroker } from "./commands.ts";
 import { byLevel, type Evidence, type Finding } from "./evidence.ts";
 import { explainLags } from "./lagging.ts";
 import { absenceOf, hasEnded, type Outage, outageOf, weakenedBy } from "./outage.ts";
@@ -28,6 +30,12 @@ const FULL_BYTES = 16 * 2 ** 20;
 
 /** For a server that answers and is not heard by the managers: it must not be started twice. */
 const CHECK_NETWORK = "Check the network between it and the managers, and its log";
+
+/** What so many copies are worth, by their number. */
+const MORE_COPIES: Readonly<Record<number, string>> = {
+  1: "A kill loses nothing, a lost disk all. Another server keeps another copy",
+  2: "Only the first votes: without it all stands still. With a third server any one may fail",
+};
 
 /** Names that are written out; the rest is a number. */
 const MOST_NAMES = 4;
@@ -97,19 +105,29 @@ export function leaderName({ managers }: ClusterStatus): string {
 function allIsWell({ status, ageMs }: Evidence): Finding {
   const { managers, brokers } = status;
   const partitions = status.partitions.filter(isOfUsers);
-  const topics = partitions.length === 0
+  const few = fewCopies(partitions);
+  const count = few?.count ?? partitions.length;
+  const topics = count === 0
     ? "there is no topic yet"
-    : `${counted(partitions.length, "partition")} ` +
-      `${partitions.length === 1 ? "has its" : "have their"} replicas`;
+    : `${counted(count, "partition")} ${count === 1 ? "has" : "have"} ` +
+      (few?.text ?? `${count === 1 ? "its" : "their"} replicas`);
+  const areServers = [...managers, ...brokers].every((one) => isOfServer(one, status));
+  const answer = areServers
+    ? `${counted(managers.length, "server")} ${managers.length === 1 ? "answers" : "answer"}`
+    : `${counted(managers.length, "manager")} and ${counted(brokers.length, "broker")} answer`;
+  const [advice, command] = count === 0
+    ? ["Create the first topic", clientCommand(status, "topic create NAME")]
+    : few !== null && isOfServer(managers[0], status)
+    ? [MORE_COPIES[few.copies], joinServer(status)]
+    : [null, null];
   return {
     level: "fine",
     subject: "cluster",
-    text: `${counted(managers.length, "manager")} and ${counted(brokers.length, "broker")} ` +
-      `answer, and ${topics}`,
+    text: `${answer}, and ${topics}`,
     fact: `${leaderName(status)} leads the managers and hears all of them`,
     ageMs,
-    advice: partitions.length === 0 ? "Create the first topic" : null,
-    command: partitions.length === 0 ? clientCommand(status, "topic create NAME") : null,
+    advice,
+    command,
   };
 }
 
@@ -130,11 +148,15 @@ function withoutMajority({ status, contacts, ageMs }: Evidence): Finding {
       `${silent.length === 0 ? "the" : "the other"} managers answer, and elect no leader`,
     );
   }
+  const messages = silent.some((manager) => isOfServer(manager, status))
+    ? "Partitions that need the missing servers for a majority have stopped, too"
+    : "Producing and consuming go on";
   return {
     level: "trouble",
     subject: "cluster",
-    text: `The managers have no majority: ${needed} of ${voters.length} are needed. ` +
-      "Topics, placements and the members of groups cannot change. Producing and consuming go on",
+    text:
+      `The managers have no majority: ${needed} of ${voters.length} ${isOrAre(needed)} needed. ` +
+      `Topics, placements and the members of groups cannot change. ${messages}`,
     fact: reasons.join("; "),
     ageMs,
     advice: isLost
@@ -156,25 +178,48 @@ export function explainManager(manager: ManagerStatus, evidence: Evidence): Find
     : `${leaderName(status)} has not heard it for ${
       lastHeardMs === null ? "as long as it leads" : roundedDuration(lastHeardMs)
     }`;
+  const voters = status.managers.filter(({ role }) => role !== "learner");
   const others =
-    status.managers.filter((other) =>
+    voters.filter((other) =>
       other.id !== id && !isSilent(other) && (contacts.get(other.id)?.failure ?? null) === null
     ).length;
-  const needed = Math.floor(status.managers.length / 2) + 1;
+  const needed = Math.floor(voters.length / 2) + 1;
   const runs = contact?.failure === null;
+  const [advice, command] = runs ? [CHECK_NETWORK, null] : returnOf(manager, status);
   const what = runs ? `runs, and ${leaderName(status)} does not hear it` : "does not answer";
   return [{
     level: isSilent(manager) || others < needed ? "trouble" : "suspect",
     subject: id,
     text: `Manager ${id} ${what}; ${others} ${others === 1 ? "other is" : "others are"} left and ` +
-      `${needed} are needed`,
+      `${needed} ${isOrAre(needed)} needed`,
     fact: seen,
     ageMs: contact?.ageMs ?? ageMs,
-    advice: runs
-      ? CHECK_NETWORK
-      : `Start ${id} again on its data. If its disk is lost, put another one in its place`,
-    command: runs ? null : clientCommand(status, `cluster replace-manager ${id} NEW=HOST:PORT`),
+    advice,
+    command,
   }];
+}
+
+/** What brings a manager back or takes its place, and the command for it. */
+function returnOf(
+  manager: ManagerStatus,
+  status: ClusterStatus,
+): [advice: string, command: string] {
+  const { id, role } = manager;
+  const start = `Start ${id} again on its data`;
+  if (role === "learner") {
+    const remove = clientCommand(status, `cluster remove-manager ${id}`);
+    return [`${start}. It has no vote; if it is gone for good`, remove];
+  }
+  return isOfServer(manager, status)
+    ? [`${start}. If it is gone for good, another server takes its place`, joinServer(status, id)]
+    : [
+      `${start}. If its disk is lost, put another one in its place`,
+      clientCommand(status, `cluster replace-manager ${id} NEW=HOST:PORT`),
+    ];
+}
+
+function isOrAre(count: number): string {
+  return count === 1 ? "is" : "are";
 }
 
 export function explainBroker(
@@ -201,6 +246,9 @@ export function explainBroker(
   const drain = others.length < neededBrokers(status) || outage?.causes.has(id)
     ? null
     : clientCommand(status, `cluster drain ${id}`);
+  const [instead, other] = hosted === 0
+    ? ["If it is gone for good", clientCommand(status, `cluster remove ${id}`)]
+    : ["To rebuild its replicas on other brokers", drain];
   const said: Partial<Record<BrokerState, Finding>> = {
     dead: {
       level: "trouble",
@@ -208,8 +256,8 @@ export function explainBroker(
       text: `Broker ${id} is dead; ${has}`,
       fact: heartbeat,
       ageMs,
-      advice: drain === null ? restart : `${restart}. To rebuild its replicas on other brokers`,
-      command: drain ?? command,
+      advice: drain === null ? restart : `${restart}. ${instead}`,
+      command: drain === null ? command : other,
     },
     slow: {
       level: "suspect",
@@ -275,7 +323,7 @@ function restartOf(
   const hangs =
     "Its process is stopped or hangs, or its machine is cut off. One that hangs has to " +
     "be ended first, and then started on its data. On its machine, this lets a stopped one go on";
-  return [hangs, resumeServer("broker", broker.id)];
+  return [hangs, resumeBroker(broker, isOfServer(broker, status))];
 }
 
 /** Servers whose disks are about to be full. */
@@ -315,7 +363,7 @@ function tooFewBrokers({ status, ageMs }: Evidence): Finding[] {
     level: "trouble",
     subject: "cluster",
     text: `Topics need ${counted(needed, "broker")}, and ${length} ` +
-      `${length === 1 ? "is" : "are"} registered`,
+      `${isOrAre(length)} registered`,
     fact: `${leaderName(status)} has the list of brokers`,
     ageMs,
     advice: "Start another one",
@@ -407,7 +455,7 @@ function withoutQuorum(voters: number, names: readonly string[], isMoving: boole
     : [...present, `${counted(lost, "replica")} whose data is gone`];
   return `no majority${isMoving ? " in the middle of a move" : ""}: ` +
     `${Math.floor(voters / 2) + 1} of ${voters} replicas are needed, and ` +
-    `${listed(missing)} ${names.length === 1 ? "is" : "are"} missing`;
+    `${listed(missing)} ${isOrAre(names.length)} missing`;
 }
 
 /** The finding about one partition; null where it is well. */

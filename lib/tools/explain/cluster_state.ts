@@ -63,6 +63,24 @@ export function neededBrokers(
   return voters === 1 && brokers.length < partitionReplicas ? 1 : partitionReplicas;
 }
 
+/** Whether a manager or a broker is a part of a `trilog server`: those have both at one address. */
+export function isOfServer(
+  { address }: { readonly address: string },
+  { managers, brokers }: Pick<ClusterStatus, "managers" | "brokers">,
+): boolean {
+  return [managers, brokers].every((some) => some.some((one) => one.address === address));
+}
+
+/** Where partitions have too few copies for any one to be lost: how few, and how many have so few. */
+export function fewCopies(
+  partitions: readonly PartitionStatus[],
+): { readonly copies: number; readonly count: number; readonly text: string } | null {
+  const copies = partitions.reduce((few, { replicas }) => Math.min(few, replicas.length), Infinity);
+  if (copies >= limits.partitionReplicas) return null;
+  const count = partitions.filter(({ replicas }) => replicas.length === copies).length;
+  return { copies, count, text: copies === 1 ? "one copy" : `${copies} copies` };
+}
+
 /** Whether a partition has messages of users; the others keep what consumer groups do. */
 export function isOfUsers({ topic }: Pick<PartitionStatus, "topic">): boolean {
   return topic !== HOMES_TOPIC;

@@ -35,7 +35,16 @@ function shellWord(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-/** For the machine that a stopped process runs on. */
-export function resumeServer(role: "broker" | "manager", id: string): string {
-  return `pkill -CONT -f '${role} --id ${id} '`;
+/** A new server for this cluster; `without`: the name of one that is gone. */
+export function joinServer(
+  { managers }: Pick<ClusterStatus, "managers">,
+  without?: string,
+): string {
+  const others = managers.filter(({ id }) => id !== without).map(({ address }) => address);
+  return `trilog server --listen HOST:PORT --join ${others.join()} --data DIR`;
+}
+
+/** For the machine that a stopped process runs on. A server's command line may name nothing. */
+export function resumeBroker({ id }: Pick<BrokerStatus, "id">, isOfServer: boolean): string {
+  return isOfServer ? "kill -CONT $(cat DIR/broker/lock)" : `pkill -CONT -f 'broker --id ${id} '`;
 }

@@ -12,7 +12,7 @@ import {
   leaderName,
   partitionFinding,
 } from "./cluster.ts";
-import { neededBrokers } from "./cluster_state.ts";
+import { fewCopies, neededBrokers } from "./cluster_state.ts";
 import { byLevel, type Evidence, type Finding } from "./evidence.ts";
 import { explainLags } from "./lagging.ts";
 import { explainGroups } from "./positions.ts";
@@ -34,9 +34,13 @@ export function explainSubject(subject: string, evidence: Evidence): Finding[] {
     throw new TrilogError("no_such_partition", `Cannot explain ${subject}: ${state}`);
   }
   const manager = status.managers.find(({ id }) => id === subject);
-  if (manager !== undefined) return explainOneManager(manager, evidence);
   const broker = status.brokers.find(({ id }) => id === subject);
-  if (broker !== undefined) return explainOneBroker(broker, evidence);
+  // A server is both.
+  const ofServer = [
+    ...(manager === undefined ? [] : explainOneManager(manager, evidence)),
+    ...(broker === undefined ? [] : explainOneBroker(broker, evidence)),
+  ];
+  if (ofServer.length > 0) return byLevel(ofServer);
   const partitions = status.partitions.filter(({ topic }) => topic === subject);
   if (partitions.length > 0) return explainTopic(subject, partitions, evidence);
   const state = "no server, topic or TOPIC/PARTITION has this name";
@@ -76,9 +80,11 @@ function explainTopic(
     ...explainLags(evidence, topic),
   ];
   if (findings.length > 0) return byLevel(findings);
+  const copies = fewCopies(partitions)?.text;
   const text = partitions.length === 1
-    ? `${topic} is well: its partition has a leader and its replicas`
-    : `${topic} is well: all ${partitions.length} partitions have leaders and their replicas`;
+    ? `${topic} is well: its partition has a leader and ${copies ?? "its replicas"}`
+    : `${topic} is well: all ${partitions.length} partitions have leaders and ` +
+      (copies ?? "their replicas");
   return [fine(evidence, topic, text, `${leaderName(status)} hears all brokers that hold them`)];
 }
 
@@ -110,12 +116,19 @@ function explainPartition(partition: PartitionStatus, evidence: Evidence): Findi
     });
   }
   if (findings.length > 0) return byLevel(findings);
-  const others = partition.voters.flatMap((id) => id === partition.leader ? [] : [broker(id)!.id]);
+  const others = partition.replicas.flatMap((id) =>
+    id === partition.leader ? [] : [broker(id)!.id]
+  );
+  const copies = others.length > 1
+    ? `${listed(others.sort())} follow`
+    : others.length === 1
+    ? `${others[0]} has a copy and no vote`
+    : "and has the only copy";
   const text = `${subject} is well: ${leader?.id} leads it in term ${partition.leaderTerm}, ` +
-    `${listed(others.sort())} follow`;
+    copies;
   const most = Math.max(0, ...progress.map(({ behind }) => behind));
   const fact = progress.length === 0
-    ? `${leaderName(status)} hears all three brokers`
+    ? `${leaderName(status)} hears all brokers that hold it`
     : most === 0
     ? `${leader?.id} says that no replica is behind`
     : `${leader?.id} says that no replica is more than ${counted(most, "log record")} behind`;

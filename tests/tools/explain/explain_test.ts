@@ -420,3 +420,59 @@ Deno.test("beside a full disk a damaged log is a cause that heals by itself", ()
   assertEquals([damaged.subject, damaged.text], ["b2", "The log on b2 is damaged"]);
   assertStringIncludes(damaged.advice!, "copied again by itself");
 });
+
+/** So many `trilog server`s, each with a copy of one partition; `voters` of them vote. */
+function servers(count: number, voters: number): Partial<ClusterStatus> {
+  const ids = Array.from({ length: count }, (_, at) => `s${at + 1}`);
+  const roleAt = (at: number) => at === 0 ? "leader" : at < voters ? "follower" : "learner";
+  const replicas = ids.slice(0, 3).map((id) => `r-${id}`);
+  return {
+    managers: ids.map((id, at) => manager(id, { role: roleAt(at) })),
+    brokers: ids.map((id, at) => broker(id, { address: `${id}:9001`, hosted: at < 3 ? 1 : 0 })),
+    partitions: [partition({ leader: "r-s1", replicas, voters: replicas.slice(0, voters) })],
+  };
+}
+
+Deno.test("servers are told how many copies they keep, and how to get more", () => {
+  const said = (subject: string, count: number, voters: number) =>
+    explainSubject(subject, evidence(servers(count, voters))).map(({ text }) => text).join("; ");
+  assertEquals([said("cluster", 1, 1), said("cluster", 2, 1), said("cluster", 3, 3)], [
+    "1 server answers, and 1 partition has one copy",
+    "2 servers answer, and 1 partition has 2 copies",
+    "3 servers answer, and 1 partition has its replicas",
+  ]);
+  assertEquals([said("logs/0", 1, 1), said("logs/0", 2, 1), said("logs", 2, 1)], [
+    "logs/0 is well: s1 leads it in term 2, and has the only copy",
+    "logs/0 is well: s1 leads it in term 2, s2 has a copy and no vote",
+    "logs is well: its partition has a leader and 2 copies",
+  ]);
+  assertStringIncludes(said("s1", 1, 1), "Manager s1 is well; Broker s1 is well");
+  const commandOf = (count: number, voters: number) =>
+    explainCluster(evidence(servers(count, voters)))[0].command;
+  assertEquals([commandOf(2, 1), commandOf(3, 3)], [
+    "trilog server --listen HOST:PORT --join s1:9001,s2:9001 --data DIR",
+    null,
+  ]);
+});
+
+Deno.test("of a missing server only votes count; one that was replaced is to be removed", () => {
+  const four = servers(4, 3);
+  const [voter] = explainSubject("s2", evidence(four, { contacts: refused("s2") }));
+  assertStringIncludes(voter.text, "2 others are left and 2 are needed");
+  assertStringIncludes(voter.command!, "server --listen HOST:PORT --join s1:9001,s3:9001,s4:9001");
+  const brokers = four.brokers!.map((one) => ({ ...one, alive: one.id !== "s4" }));
+  const replaced = explainCluster(evidence({ ...four, brokers }, { contacts: refused("s4") }));
+  assertEquals(replaced.map(({ command }) => command!.split(" --")[0]).sort(), [
+    "trilog cluster remove s4",
+    "trilog cluster remove-manager s4",
+  ]);
+});
+
+Deno.test("without a majority of servers nobody is told that producing goes on", () => {
+  const lost = evidence(servers(3, 3), { stale: true, contacts: refused("s1", "s2") });
+  const [{ text }] = explainCluster(lost);
+  assertStringIncludes(
+    text,
+    "Partitions that need the missing servers for a majority have stopped",
+  );
+});
