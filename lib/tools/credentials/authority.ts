@@ -5,6 +5,8 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { hexOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { readBytes } from "../cli/deno_text_file.ts";
+import { pemText } from "./pem.ts";
 import { refuseForeignDirectory, refuseReadable } from "./secrets.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
@@ -38,11 +40,21 @@ export async function openAuthority(directory: string): Promise<Authority> {
     throw new TrilogError("usage", `Cannot use authority: ${state}`);
   }
   refuseReadable(keyPath, "key");
-  const [key] = x509.PemConverter.decode(Deno.readTextFileSync(keyPath));
-  return {
-    certificate: new x509.X509Certificate(Deno.readTextFileSync(certificatePath)),
-    key: await crypto.subtle.importKey("pkcs8", key, ALGORITHM, false, ["sign"]),
-  };
+  const keyText = pemText(readBytes(keyPath), keyPath, "key");
+  const certificateText = pemText(readBytes(certificatePath), certificatePath, "certificate");
+  try {
+    const [key] = x509.PemConverter.decode(keyText);
+    return {
+      certificate: new x509.X509Certificate(certificateText),
+      key: await crypto.subtle.importKey("pkcs8", key, ALGORITHM, false, ["sign"]),
+    };
+  } catch (thrown) {
+    const state =
+      "a key of P-256 in PKCS #8 and its certificate are needed; name an empty directory";
+    throw new TrilogError("usage", `Cannot use authority in ${directory}: ${state}`, {
+      cause: thrown,
+    });
+  }
 }
 
 async function makeAuthority(certificatePath: string, keyPath: string): Promise<Authority> {

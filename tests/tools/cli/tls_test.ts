@@ -95,6 +95,35 @@ Deno.test("an authority whose key or certificate is kept elsewhere is not made a
   }
 });
 
+Deno.test("an authority's key of another kind is named", async () => {
+  const directory = join(root, "foreign");
+  await openAuthority(directory);
+  const key = (label: string) => `-----BEGIN ${label}-----\nAAAA\n-----END ${label}-----\n`;
+  const causes = { "ENCRYPTED PRIVATE KEY": "it is encrypted", "RSA PRIVATE KEY": "P-256" };
+  for (const [label, cause] of Object.entries(causes)) {
+    Deno.writeTextFileSync(join(directory, "ca.key"), key(label));
+    await assertRejects(() => openAuthority(directory), TrilogError, cause);
+  }
+});
+
+Deno.test("under Node.js a client names the server that it dials", async () => {
+  const listener = Deno.listen({ hostname: "localhost", port: 0 });
+  const address = { hostname: "localhost", port: listener.addr.port };
+  const dial = connectNode(address, { tls: { authorities: [authorityText] } });
+  const refused = assertRejects(() => dial);
+  const connection = await listener.accept();
+  const hello = new Uint8Array(16 * 1024);
+  let length = 0;
+  // A record says its length in its fourth and fifth byte.
+  while (length < 5 || length < 5 + hello[3] * 256 + hello[4]) {
+    length += (await connection.read(hello.subarray(length)))!;
+  }
+  connection.close();
+  listener.close();
+  await refused;
+  assertStringIncludes(new TextDecoder().decode(hello), "localhost");
+});
+
 Deno.test("a client that trusts the authority talks to the server, another one does not", async () => {
   const server = new TlsSockets({ authorities: [], certificate: await issued() });
   const { address, stop } = echo(server);
