@@ -10,6 +10,7 @@ import {
 } from "../lib/queue/protocol/mod.ts";
 import { queueFlags } from "../lib/tools/cli/common_flags.ts";
 import { defineCommand } from "../lib/tools/cli/command.ts";
+import { printError } from "../lib/tools/cli/terminal.ts";
 import { tableLines } from "../lib/tools/cli/table.ts";
 import {
   managersCommand,
@@ -44,6 +45,9 @@ const add = defineCommand({
     return await withManagers(flags, async (ask) => {
       await ask(addUserMethod, { requestId: newRequestId(), user, verifiers, grants });
       await terminal.print(json ? JSON.stringify({ user, grants }) : `added user ${user}`);
+      if (flags.admin && flags.tokenFile !== undefined && !json) {
+        printError(terminal, "holders of a token keep all rights: give clients users in its place");
+      }
       return 0;
     });
   },
