@@ -2,7 +2,7 @@
 
 import { textOf, utf8 } from "../../lib/base/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { parseJson } from "../../lib/base/json.ts";
+import { notJson, parseJson } from "../../lib/base/json.ts";
 import { suggestion } from "../../lib/base/suggest.ts";
 import { readTime } from "../../lib/base/times.ts";
 import { visible } from "../../lib/base/visible.ts";
@@ -119,10 +119,11 @@ function objectOf(text: string): Record<string, unknown> {
   try {
     parsed = parseJson(text);
   } catch (thrown) {
-    throw refused("it is not JSON", thrown);
+    throw refused(`it is ${notJson(text)}`, thrown);
   }
   if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed)) {
-    throw refused("it is no object with a value");
+    const hint = Array.isArray(parsed) ? "; jq -c '.[]' makes lines of a list" : "";
+    throw refused(`it is no object with a value${hint}`);
   }
   const stray = Object.keys(parsed).find((name) => ![...FIELDS, ...PASSED_OVER].includes(name));
   if (stray !== undefined) {

@@ -1,9 +1,10 @@
 /** The file that `produce --receipts` writes and `verify --receipts` reads. */
 
-import { textOf, utf8 } from "../../lib/base/bytes.ts";
+import { displayText, utf8 } from "../../lib/base/bytes.ts";
 import { type Timer } from "../../lib/base/clock.ts";
 import { type ErrorCode, TrilogError } from "../../lib/base/errors.ts";
 import { limits } from "../../lib/base/limits.ts";
+import { textChunks } from "../../lib/base/text_encoding.ts";
 import { systemClock } from "../../lib/base/system_clock.ts";
 import { lineContent, readLineBatches } from "../../lib/tools/cli/lines.ts";
 import { systemState } from "../../lib/tools/cli/system_errors.ts";
@@ -53,8 +54,8 @@ export class ReceiptFile {
 export async function readReceipts(path: string): Promise<Receipts> {
   const receipts = new Receipts();
   const file = attempt("usage", "read", path, () => Deno.openSync(path));
-  for await (const lines of readLineBatches(file.readable, limits.recordBytes)) {
-    for (const line of lines) receipts.add(textOf(lineContent(line)));
+  for await (const lines of readLineBatches(textChunks(file.readable), limits.recordBytes)) {
+    for (const line of lines) receipts.add(displayText(lineContent(line)));
   }
   return receipts;
 }

@@ -15,6 +15,32 @@ export function parseJson(text: string): unknown {
   return JSON.parse(text, revive as (name: string, value: unknown) => unknown);
 }
 
+/** What people and other languages write and JSON lacks; each is looked for outside of texts. */
+const SLIPS: readonly (readonly [RegExp, string])[] = [
+  [/^\s*```/, "it has a fence of Markdown"],
+  [/(^|\s)(#|\/\/|\/\*)/, "it has a comment"],
+  [/['\u2018\u2019\u201c\u201d\u201e]/, 'texts need straight double quotes (")'],
+  [/,\s*[}\]]|[}\]]\s*,\s*$/, "it has a comma too many"],
+  [
+    /\b(NaN|Infinity|None|True|False|undefined)\b/,
+    "values are numbers, texts, true, false or null",
+  ],
+  [/\}\s*\{/, "it has several objects, with no newline (LF) between them"],
+  [/[{,]\s*[A-Za-z_]\w*\s*:/, "names need double quotes"],
+  [/^\s*[\w.-]+=/, "it is a form, such as name=value"],
+  [/\u00a0/, "it has a no-break space"],
+  [/^\s*[[{]\s*$/, "a value is spread over lines; jq -c puts each on one"],
+];
+/** A slip further on is not named. */
+const MOST_SEARCHED = 4_096;
+
+/** `not JSON` for a text that {@link parseJson} refuses, with the cause where that is a usual one. */
+export function notJson(text: string): string {
+  const outside = text.slice(0, MOST_SEARCHED).replaceAll(/"(?:[^"\\]|\\.)*"?/g, '""');
+  const slip = SLIPS.find(([pattern]) => pattern.test(outside));
+  return slip === undefined ? "not JSON" : `not JSON: ${slip[1]}`;
+}
+
 /** JSON of a value that may hold a `bigint`. */
 export function jsonText(value: unknown): string {
   const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };

@@ -30,6 +30,11 @@ export function fileText(bytes: Uint8Array, name: string, code: ErrorCode): stri
   }
 }
 
+/** A whole text whose lines all end with CR alone, with LF in their place; any other as it is. */
+export function withNewlines(text: string): string {
+  return text.endsWith("\r") && !text.includes("\n") ? text.replaceAll("\r", "\n") : text;
+}
+
 /** Whether text is in UTF-16, by its mark or, without one, by its first letters. */
 export function isUtf16(bytes: Uint8Array): boolean {
   if (UTF16_MARKS.some((mark) => beginsWith(bytes, mark))) return true;

@@ -1,5 +1,5 @@
-import { assertEquals, assertThrows } from "@std/assert";
-import { exactNumber, jsonText, parseJson } from "../../lib/base/json.ts";
+import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { exactNumber, jsonText, notJson, parseJson } from "../../lib/base/json.ts";
 
 Deno.test("whole numbers of any size are exact, and go out as they came", () => {
   const text = '{"id":1448231907301539841,"list":[9007199254740991,-9007199254740993,1.5,"1e5"]}';
@@ -19,4 +19,26 @@ Deno.test("a number is as large as its digits and its exponent say", () => {
   assertEquals(exactNumber("9007199254740993.5"), 9007199254740994);
   assertThrows(() => parseJson("[1e999]"), SyntaxError, "too large");
   assertThrows(() => parseJson("[1e3"), SyntaxError);
+});
+
+Deno.test("what is not JSON is named by its cause, which no text within it is", () => {
+  const causes: readonly (readonly [text: string, cause: string])[] = [
+    ["```json", "Markdown"],
+    ['// orders\n{"a":1}', "comment"],
+    ["{'a':1}", "double quotes"],
+    ["{\u201ca\u201d:1}", "double quotes"],
+    ['{"a":1,}', "comma"],
+    ['{"a":1},', "comma"],
+    ['{"a":NaN}', "true, false or null"],
+    ['{"a":1}\r{"a":2}', "several objects"],
+    ["{a:1}", "names need"],
+    ["name=logs", "form"],
+    ['{"a":\u00a01}', "no-break"],
+    ["[", "jq -c"],
+  ];
+  for (const [text, cause] of causes) {
+    assertThrows(() => parseJson(text), SyntaxError);
+    assertStringIncludes(notJson(text), cause);
+  }
+  assertEquals(notJson(String.raw`{"a":"it's \" # NaN,}" 1`), "not JSON");
 });

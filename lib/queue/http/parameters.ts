@@ -5,7 +5,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { parseJson } from "../../base/json.ts";
+import { notJson, parseJson } from "../../base/json.ts";
 import { limits } from "../../base/limits.ts";
 import { suggestion } from "../../base/suggest.ts";
 import { visible } from "../../base/visible.ts";
@@ -116,12 +116,12 @@ function queryOf(query: string): Iterable<[string, unknown]> {
 function bodyOf(body: Uint8Array): [string, unknown][] {
   if (body.length === 0) return [];
   if (body.length > LONG_BYTES && hasManyValues(body)) throw malformed("the body has many values");
+  const text = fileText(body, "the body", "malformed");
   let value: unknown;
   try {
-    value = parseJson(fileText(body, "the body", "malformed"));
-  } catch (thrown) {
-    if (thrown instanceof TrilogError) throw thrown;
-    throw malformed("the body is not JSON");
+    value = parseJson(text);
+  } catch {
+    throw malformed(`the body is ${notJson(text)}`);
   }
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw malformed("the body is not a JSON object");

@@ -4,6 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
+import { withNewlines } from "../../base/text_encoding.ts";
 import type { HistoryEvent, Operation } from "./history_event.ts";
 import { detectForm, formReaders, type HistoryForm } from "./history_forms.ts";
 import { withKeysApart } from "./independent_keys.ts";
@@ -19,7 +20,8 @@ export interface History {
  * Reads a history in any of the three forms; its beginning shows which. Throws `malformed`
  * with the number of the line that cannot be read or that contradicts those before it.
  */
-export function readHistory(text: string): History {
+export function readHistory(given: string): History {
+  const text = withNewlines(given);
   const form = detectForm(text);
   const builder = new OperationBuilder();
   for (const { line, read } of formReaders[form](text)) {

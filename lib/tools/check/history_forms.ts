@@ -1,7 +1,7 @@
 /** PURE. The three notations of histories: our own JSON, Jepsen's log lines, and Jepsen's maps. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { parseJson } from "../../base/json.ts";
+import { notJson, parseJson } from "../../base/json.ts";
 import { ednItems, parseEdnPrefix } from "./edn.ts";
 import type { HistoryEvent } from "./history_event.ts";
 import { canonicalText, isObject, type Value } from "./values.ts";
@@ -22,6 +22,7 @@ const NANOSECONDS_PER_MS = 1e6;
 const LOG_LINE =
   /^(\d{4}-\d\d-\d\d \S+\s+)?(?:TRACE|DEBUG|INFO|WARN|ERROR|FATAL)\s+(?:\[.*?\]\s+)?(\S+?)(?::| -) (.*)$/;
 const LOGGED_EVENT = /^(\S+)\s+:(invoke|ok|fail|info)\s+:(\S+)\s+(\S.*)$/;
+const ANY_EVENT = /jepsen\.util(?::|\s-)\s.*\s:(?:invoke|ok|fail|info)\s/;
 
 /** The notation, by what comes first in the text besides comments; throws `malformed`. */
 export function detectForm(text: string): HistoryForm {
@@ -67,7 +68,7 @@ function jsonOf(text: string): Value {
   try {
     return parseJson(text) as Value;
   } catch {
-    throw malformed("it is not JSON");
+    throw malformed(`it is ${notJson(text)}`);
   }
 }
 
@@ -102,8 +103,9 @@ function* logEntries(text: string): Iterable<Entry> {
   for (const { line, content } of linesOf(text)) {
     const [header, date, logger = "jepsen.util", said = content] = LOG_LINE.exec(content) ?? [];
     isDated ||= date !== undefined;
-    // Traces of errors take lines of their own.
-    if (logger !== "jepsen.util" || (header === undefined && isDated)) continue;
+    // Traces of errors take lines of their own. An event that was passed over could change the verdict.
+    const isTrace = header === undefined && isDated && !ANY_EVENT.test(content);
+    if (logger !== "jepsen.util" || isTrace) continue;
     yield { line, read: () => readLogged(said) };
   }
 }

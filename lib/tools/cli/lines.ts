@@ -7,7 +7,7 @@
 import { concatBytes, textOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { textChunks } from "../../base/text_encoding.ts";
+import { textChunks, withNewlines } from "../../base/text_encoding.ts";
 import { formatSize } from "./units.ts";
 
 const NEWLINE = 10;
@@ -105,8 +105,15 @@ export async function* readTextLines(
   for await (const { lines, tooLong } of cutLines(textChunks(input), maxBytes)) {
     for (const line of lines) {
       number += 1;
-      yield lineText(line) ??
-        new TrilogError("malformed", `Cannot read line ${number}: it is not UTF-8${binaryHint}`);
+      const text = lineText(line);
+      if (text === null) {
+        yield new TrilogError(
+          "malformed",
+          `Cannot read line ${number}: it is not UTF-8${binaryHint}`,
+        );
+      } else if (number > 1 || hasNewline(line)) yield text;
+      // As one line, a comment at the beginning would hide all that follows.
+      else yield* withNewlines(textOf(line)).replace(/\n$/, "").split("\n");
     }
     if (!tooLong) continue;
     number += 1;

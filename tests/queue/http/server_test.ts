@@ -116,6 +116,14 @@ Deno.test("a whole address counts before Host, and two of these are refused", as
   });
 });
 
+Deno.test("headers that are too long are answered with 431", async () => {
+  await withServer(async (_, port) => {
+    const long = `Cookie: ${"a".repeat(limits.httpHeaderBytes)}`;
+    const answer = await exchange(port, head("GET / HTTP/1.1", long));
+    assert(answer.startsWith("HTTP/1.1 431 "), answer);
+  });
+});
+
 Deno.test("an answer to HEAD has no body, and the next one follows it", async () => {
   await withServer(async (_, port) => {
     const answers = await exchange(

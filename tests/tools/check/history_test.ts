@@ -133,6 +133,17 @@ const broken: readonly (readonly [name: string, text: string, message: string])[
   ["an empty file", "\n\n", "it is empty"],
   ["a file of another kind", "hello\n", "its first line is neither"],
   ["a line that is not JSON", `${first}\n\nnonsense`, "line 3: it is not JSON"],
+  [
+    "lines of JSON that end with commas",
+    `${first},\r${first}\r`,
+    "line 1: it is not JSON: it has a comma",
+  ],
+  [
+    "an event in a log whose line is of another form",
+    "2026-11-21 08:00:00,001{GMT}\tINFO\t[w 0] jepsen.util: 0\t:invoke\t:read\tnil\n" +
+    "\x1b[32m2026-11-21 08:00:00,002{GMT}\tINFO\t[w 0] jepsen.util: 0\t:ok\t:read\t7\n",
+    "line 2: it is not of the form",
+  ],
   ["a line that is no object", `${first}\n[1]`, "line 2: it is not a JSON object"],
   ["a missing process", '{"type":"invoke","f":"read"}', "line 1: process is neither"],
   ["an unknown type", '{"process":0,"type":"done","f":"read"}', 'line 1: type is "done", not one'],

@@ -102,6 +102,12 @@ Deno.test("text lines lose LF and CRLF only", async () => {
   assertEquals(text, ["a", "b", "", " \u00e4\rc", "last"]);
 });
 
+Deno.test("a text whose lines all end with CR has as many lines", async () => {
+  const linesOf = (text: string) => Array.fromAsync(readTextLines(streamOf(text)));
+  assertEquals(await linesOf("# prices\rget price\r"), ["# prices", "get price"]);
+  assertEquals([await linesOf("a\rb"), await linesOf("a\r")], [["a\rb"], ["a"]]);
+});
+
 Deno.test("a text line that cannot be read is an error in its place, and the next ones follow", async () => {
   const bad = new Uint8Array([0x64, 0xe4, 10]);
   for (const tail of ["\nlast", "\n", ""]) {

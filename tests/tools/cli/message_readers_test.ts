@@ -64,7 +64,8 @@ Deno.test("a tab can be typed as a separator", () => {
 Deno.test("what is no message is refused, and the error says why", () => {
   const cases: [string, string][] = [
     ["{", "not JSON"],
-    ["[]", "no object with a value"],
+    ['{"value":"a",}', "not JSON: it has a comma too many"],
+    ["[]", "no object with a value; jq -c"],
     ['{"key":"k"}', "no object with a value"],
     ['{"value":1}', "text or null"],
     ['{"value":"?","encoding":"base64"}', "value is not base64"],
