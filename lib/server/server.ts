@@ -76,6 +76,7 @@ export function startServer(options: ServerOptions): StartedServer {
   const { ready } = manager;
   const http = new ClusterHttp({ ...options.http, process, access, managers, ready });
   const advice = adviseToJoin(node, options);
+  if (options.maxLevel === 1) options.logger.warn("with --max-level 1 topics need three servers");
   void refuseOtherCluster(node, options);
   return {
     address: node.address,
