@@ -1,6 +1,6 @@
 /**
- * Makes what is kept of a release: the data that its servers stored, their answers, its client
- * library, and what programs can use of it.
+ * Makes what is kept of a release: the data that its servers stored, their answers, and its
+ * client library.
  *
  *     git worktree add /tmp/release COMMIT && (cd /tmp/release && deno task compile)
  *     deno run -A --no-check tests/releases/make.ts /tmp/release COMMIT
