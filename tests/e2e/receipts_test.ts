@@ -22,7 +22,9 @@ Deno.test("receipts prove after a kill of all brokers that nothing acknowledged 
     const [first, second, ...rest] = Deno.readTextFileSync(file).trimEnd().split("\n")
       .map((line) => JSON.parse(line));
     const forged = [{ ...first, offset: 9_999 }, { ...second, digest: "0".repeat(32) }, ...rest];
-    Deno.writeTextFileSync(file, forged.map((line) => `${JSON.stringify(line)}\n`).join(""));
+    // As an editor of Windows saves it.
+    const text = forged.map((line) => `${JSON.stringify(line)}\r\n`).join("");
+    Deno.writeTextFileSync(file, `\ufeff${text}\r\n`);
     const { code, stdout } = await cluster.run(["verify", "--json", "--receipts", file]);
     const { lost, changed, named } = JSON.parse(stdout);
     assertEquals([code, lost, changed, named.length], [1, 1, 1, 2]);

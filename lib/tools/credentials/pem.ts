@@ -22,12 +22,17 @@ export function pemText(bytes: Uint8Array, path: string, kind: PemKind): string 
   const usable = blocks.filter(([block, label]) =>
     WANTED[kind].test(label) && !block.includes("ENCRYPTED")
   );
-  if (usable.length > 0) return usable.map(([block]) => `${block}\n`).join("");
+  if (usable.length > 0) return usable.map(([block]) => `${unindented(block)}\n`).join("");
   const labels = blocks.map(([block, label]) =>
     block.includes("ENCRYPTED") ? "ENCRYPTED PRIVATE KEY" : label
   );
   const state = labels.length > 0 ? otherBlock(labels[0], kind, path) : noPem(bytes, kind, path);
   throw new TrilogError("usage", `Cannot use ${kind} file ${path}: ${state}`);
+}
+
+/** Editors, mail and YAML put blanks around lines, which not every parser takes. */
+function unindented(block: string): string {
+  return block.split(/[\r\n]+/).map((line) => line.trim()).filter((line) => line !== "").join("\n");
 }
 
 /** What a file of PEM has instead. */

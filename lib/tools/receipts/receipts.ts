@@ -62,6 +62,7 @@ export class Receipts {
   /** Throws `invalid_argument` for a line that is no receipt. */
   add(line: string): void {
     this.lines += 1;
+    if (line.trim() === "") return;
     const { topic, partition, offset, digest } = this.fieldsOf(line);
     const name = `${topic}/${partition}`;
     const kept = this.partitions.get(name) ?? { topic, partition, digests: new Map() };

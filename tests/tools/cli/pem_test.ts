@@ -23,6 +23,13 @@ Deno.test("certificates and keys are found among remarks, in files that have bot
   assertEquals(pemText(utf8(both), "f", "key"), key);
 });
 
+Deno.test("blanks around the lines of PEM do not count", () => {
+  const cert = block("CERTIFICATE");
+  for (const end of [" \n", "\n    ", "\r", "\r\n\r\n"]) {
+    assertEquals(pemText(utf8(cert.replaceAll("\n", end)), "f", "certificate"), cert);
+  }
+});
+
 Deno.test("a file of PEM that has another thing is named", () => {
   assertEquals(refusal(block("PRIVATE KEY"), "certificate"), "it has a key and no certificate");
   assertEquals(refusal(block("CERTIFICATE"), "key"), "it has a certificate and no key");
