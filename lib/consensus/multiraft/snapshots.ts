@@ -53,7 +53,7 @@ interface Incoming {
   readonly task: SnapshotTask;
   /**
    * Who sends it, and its bytes in all. Another replica's snapshot of the same entry may have other
-   * bytes: its release may write states differently, and positions may differ (`isExact`).
+   * bytes: its release may write states differently, and a state need not be exact (`isExact`).
    */
   readonly from: ReplicaId;
   readonly size: number;

@@ -26,8 +26,8 @@ export interface StateMachine {
    */
   apply(command: Uint8Array, context: ApplyContext): Packable;
   /**
-   * For machines with commands that a later one makes up for, which releases have emptied in their
-   * logs: whether this is one.
+   * This and the next two only read what earlier releases wrote, which emptied the commands that a
+   * later one makes up for: whether this is such a command.
    */
   isSuperfluous?(command: Uint8Array): boolean;
   /** Takes note of an emptied command. */
