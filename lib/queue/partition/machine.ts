@@ -149,11 +149,6 @@ export class PartitionMachine implements StateMachine {
     return index === null ? null : this.index.runLocation(this.index.offsetFrom(index));
   }
 
-  /** Consumers of the HTTP API with a position here. */
-  consumerIds(): Iterable<number> {
-    return this.positions.consumers.ids();
-  }
-
   /** Latest of the producers' timestamps, milliseconds since 1970; 0 where no message is kept. */
   get latestTimestampMs(): number {
     return [...this.index.places].reduce(
@@ -185,19 +180,9 @@ export class PartitionMachine implements StateMachine {
     return this.positions.consumers.turn(consumer);
   }
 
-  /** Names of the consumer groups with a position here, with the generations that claimed last. */
-  groupGenerations(): Iterable<readonly [group: string, generation: number]> {
-    return this.positions.groups.generations();
-  }
-
   /** What a group made in generation `born` has committed, with the fence that it is behind. */
   keptBy(group: string, born: number): KeptOffset | null {
     return this.positions.groups.kept(group, born);
-  }
-
-  /** The offset that a consumer group made in generation `born` has committed, or null. */
-  committedBy(group: string, born: number): number | null {
-    return this.positions.groups.committed(group, born);
   }
 
   /** What was kept here before the homes of groups took over; null: they have all of it. */

@@ -118,10 +118,10 @@ Deno.test("a leader deletes the offsets of groups that the managers deleted", as
     await claim("kept", 4);
     cluster.managers.deletedGroups.set("gone", 7).set("made-again", 7);
     await eventually("the offsets are gone", () => {
-      const left = [...cluster.partition("b1")!.machine.groupGenerations()];
+      const left = [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
       return left.length === 2 || null;
     });
-    const left = [...cluster.partition("b1")!.machine.groupGenerations()];
+    const left = [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
     assertEquals(left, [["made-again", 8], ["kept", 4]]);
   });
 });
@@ -294,11 +294,12 @@ Deno.test("attack 9: invented groups, generations and HTTP consumers do not fill
     }
     const { machine } = cluster.partition("b1")!;
     await eventually("the inventions are gone", () => {
-      const left = [...machine.groupGenerations()].length + [...machine.consumerIds()].length;
+      const left = [...machine.positionsLeft?.groups.generations() ?? []].length +
+        [...machine.positionsLeft?.consumers.ids() ?? []].length;
       return left === 2 || null;
     });
-    assertEquals([...machine.groupGenerations()], [["real", 99]]);
-    assertEquals([...machine.consumerIds()], [3]);
+    assertEquals([...machine.positionsLeft?.groups.generations() ?? []], [["real", 99]]);
+    assertEquals([...machine.positionsLeft?.consumers.ids() ?? []], [3]);
     assertEquals((await claim("fenced-off", 98)).offset, null);
   });
 });

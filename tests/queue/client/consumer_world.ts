@@ -369,7 +369,7 @@ export class World {
       case "broker.committed_offset": {
         const { group, born } = request as RequestOf<typeof committedOffsetMethod>;
         const { startOffset, endOffset } = machine;
-        const offset = machine.committedBy(group, born);
+        const offset = machine.keptBy(group, born)?.offset ?? null;
         return { offset, startOffset, endOffset, lag: machine.messagesFrom(offset ?? startOffset) };
       }
       default:

@@ -39,9 +39,9 @@ Deno.test("the last offset that a Kafka client keeps counts, with its remark", (
     offset: 7,
     metadata: null,
   });
-  assertEquals(machine.committedBy("g", 1), 7);
+  assertEquals(machine.keptBy("g", 1)?.offset ?? null, 7);
   assertEquals(keep(3, null), { offset: null });
-  assertEquals(machine.committedBy("g", 1), null);
+  assertEquals(machine.keptBy("g", 1)?.offset ?? null, null);
   assertEquals(machine.keptBy("g", 4), null, "the group was made again");
 });
 

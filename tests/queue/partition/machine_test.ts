@@ -404,21 +404,24 @@ Deno.test("a group begins without an offset where a deleted group of its name le
   applier.data(batchOf(5));
   applier.command({ kind: "commit", ...claimant, offset: 4 });
   const { machine } = applier;
-  assertEquals([machine.committedBy("g", 3), machine.committedBy("g", 4)], [4, null]);
+  assertEquals([machine.keptBy("g", 3)?.offset ?? null, machine.keptBy("g", 4)?.offset ?? null], [
+    4,
+    null,
+  ]);
   const forget = (below: number) => applier.command({ kind: "delete_group", group: "g", below });
   forget(3);
-  assertEquals(machine.committedBy("g", 2), 4, "it was claimed in generation 3");
+  assertEquals(machine.keptBy("g", 2)?.offset ?? null, 4, "it was claimed in generation 3");
   const later = { ...claimant, generation: 5, member: "n" };
   const answer = groupAnswer.decode(applier.command({ kind: "claim", born: 5, ...later }));
   assertEquals(answer, { offset: null });
   forget(5);
-  assertEquals([...machine.groupGenerations()], [["g", 5]]);
+  assertEquals([...machine.positionsLeft?.groups.generations() ?? []], [["g", 5]]);
   forget(6);
-  assertEquals([...machine.groupGenerations()], []);
+  assertEquals([...machine.positionsLeft?.groups.generations() ?? []], []);
   const late = groupAnswer.decode(applier.command({ kind: "claim", born: 2, ...claimant }));
   assertEquals(late, { offset: null }, "a late claim of the deleted group brings nothing back");
   forget(6);
-  assertEquals([...machine.groupGenerations()], []);
+  assertEquals([...machine.positionsLeft?.groups.generations() ?? []], []);
 });
 
 Deno.test("a claim of an earlier version is read", () => {
