@@ -22,8 +22,11 @@ export class Parameters {
   private constructor(private readonly values: ReadonlyMap<string, unknown>) {}
 
   /** Throws `malformed` for a body that is no JSON object, and for what is given twice. */
-  static of(request: Pick<HttpRequest, "query" | "body">): Parameters {
-    const values = new Map<string, unknown>();
+  static of(
+    request: Pick<HttpRequest, "query" | "body">,
+    inPath: Iterable<[string, string]> = [],
+  ): Parameters {
+    const values = new Map<string, unknown>(inPath);
     for (const [name, value] of [...queryOf(request.query), ...bodyOf(request.body)]) {
       if (values.has(name)) throw malformed("a parameter is given twice");
       values.set(name, value);

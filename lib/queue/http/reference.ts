@@ -13,7 +13,7 @@ export type RouteReference = {
 };
 
 const consumer = ["topic", "consumer_id"];
-const job = ["topic", "group", "job"];
+const job = ["job"];
 const consume: RouteReference = {
   does: "take the consumer's next message; null where there is none",
   takes: [...consumer, "[partition]", "[request_id]"],
@@ -66,31 +66,31 @@ export const REFERENCE: Readonly<Record<string, RouteReference>> = {
     takes: ["consumer_id (or id)"],
     answers: ["message"],
   },
-  "POST /jobs/take": {
-    does: "take the next jobs of a work group; each is this client's until its lease ends",
-    takes: ["topic", "group", "max = 1", "wait_seconds = 0"],
+  "POST /topics/{topic}/groups/{group}/take": {
+    does: "take a work group's next jobs, each for the time of a lease",
+    takes: ["max = 1", "wait_seconds = 0"],
     answers: ["jobs", "lease_seconds"],
   },
-  "POST /jobs/renew": {
+  "POST /topics/{topic}/groups/{group}/renew": {
     does: "begin a job's lease anew",
     takes: job,
     answers: ["lease_seconds"],
   },
-  "POST /jobs/done": { does: "finish a job", takes: job, answers: [] },
-  "POST /jobs/retry": {
-    does: "have a job tried again after a pause; after the last retry it is dead",
+  "POST /topics/{topic}/groups/{group}/done": { does: "finish a job", takes: job, answers: [] },
+  "POST /topics/{topic}/groups/{group}/retry": {
+    does: "have a job tried again; after the last retry it is dead",
     takes: [...job, "[pause_seconds]"],
     answers: [],
   },
-  "POST /jobs/release": {
+  "POST /topics/{topic}/groups/{group}/release": {
     does: "put a job back as if it had not been taken",
     takes: [...job, "[pause_seconds]"],
     answers: [],
   },
-  "POST /jobs/reject": { does: "give a job up", takes: job, answers: [] },
-  "GET /stream": {
-    does: "the topic's messages as server-sent events, from now on or from the first",
-    takes: ["topic", "from = latest"],
+  "POST /topics/{topic}/groups/{group}/reject": { does: "give a job up", takes: job, answers: [] },
+  "GET /topics/{topic}/stream": {
+    does: "messages as server-sent events, from now on or the `earliest`",
+    takes: ["from = latest"],
     answers: ["events"],
   },
   "GET /size": {
@@ -146,4 +146,7 @@ export function namesIn({ takes }: RouteReference): string[] {
 }
 
 /** Those of all routes. */
-export const PARAMETERS: ReadonlySet<string> = new Set(Object.values(REFERENCE).flatMap(namesIn));
+export const PARAMETERS: ReadonlySet<string> = new Set([
+  ...Object.values(REFERENCE).flatMap(namesIn),
+  "group",
+]);

@@ -24,6 +24,7 @@ import {
   wrongMethod,
 } from "./message.ts";
 import { Parameters } from "./parameters.ts";
+import { parametersInPath } from "./paths.ts";
 import { PARAMETERS } from "./reference.ts";
 import { RequestCounts } from "./request_counts.ts";
 import { Sessions } from "./sessions.ts";
@@ -71,13 +72,18 @@ export class HttpRouter {
   async handle(request: HttpRequest): Promise<HttpAnswer> {
     const { clock } = this.options;
     const startMs = clock.monotonicMs();
-    const methods = this.routes.get(request.path);
+    const methods = this.methodsAt(request.path);
     const page = isVisit(request) ? this.options.pages?.[0] : undefined;
     const route = page ?? routeFor(request.method, methods);
     const answer = await this.answer(request, methods, route);
     const name = route === undefined ? "other" : `${route.method} ${route.path}`;
     this.counts.count(name, answer.status, clock.monotonicMs() - startMs);
     return answer;
+  }
+
+  private methodsAt(path: string): ReadonlyMap<string, Route> | undefined {
+    const isIt = (route: string) => parametersInPath(route, path) !== null;
+    return this.routes.get(path) ?? this.routes.get(this.routes.keys().find(isIt) ?? path);
   }
 
   /** Begins the session of a browser. */
@@ -137,7 +143,7 @@ export class HttpRouter {
     principal: Principal,
   ): Promise<HttpAnswer> {
     const { admission, managers, clock } = this.options;
-    const parameters = Parameters.of(request);
+    const parameters = Parameters.of(request, parametersInPath(route.path, request.path) ?? []);
     if (route.takes !== undefined) parameters.refuseUnknown(route.takes, PARAMETERS);
     admission.check(principal, route.method, route.path, parameters);
     const login = new ProvenLogin(admission.users, principal);

@@ -15,7 +15,11 @@ const PART_BYTES = 256 * 1024;
 type Positions = Map<number, number>;
 
 export function streamRoute(queue: Queue): Route {
-  return { method: "GET", path: "/stream", run: (exchange) => stream(queue, exchange) };
+  return {
+    method: "GET",
+    path: "/topics/{topic}/stream",
+    run: (exchange) => stream(queue, exchange),
+  };
 }
 
 async function stream(queue: Queue, exchange: Exchange): Promise<HttpAnswer> {

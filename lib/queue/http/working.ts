@@ -17,11 +17,14 @@ import { recordFields } from "./consuming.ts";
 import { type Exchange, type Queue, type Route, topicOf } from "./exchange.ts";
 import { type JsonFields, success } from "./message.ts";
 
+const GROUP = "/topics/{topic}/groups/{group}";
 /** Jobs that one request may take. */
 const MOST_JOBS = 100;
 const ROOM_BYTES = 1024 * 1024;
 /** Time that is left for the way back when an answer was held back. */
 const MARGIN_MS = 1_000;
+/** Time for the group's home to read jobs that are there already. */
+const LEAST_WAIT_MS = 500;
 
 type Work = Pick<WorkRequest, "worker" | "results" | "turn" | "room" | "held" | "maxWaitMs">;
 
@@ -39,12 +42,12 @@ export class Working {
   routes(): Route[] {
     const ending = (outcome: Outcome): Route => ({
       method: "POST",
-      path: `/jobs/${outcome}`,
+      path: `${GROUP}/${outcome}`,
       run: (exchange) => this.end(exchange, outcome),
     });
     return [
-      { method: "POST", path: "/jobs/take", run: (exchange) => this.take(exchange) },
-      { method: "POST", path: "/jobs/renew", run: (exchange) => this.renew(exchange) },
+      { method: "POST", path: `${GROUP}/take`, run: (exchange) => this.take(exchange) },
+      { method: "POST", path: `${GROUP}/renew`, run: (exchange) => this.renew(exchange) },
       ...(["done", "retry", "release", "reject"] as const).map(ending),
     ];
   }
@@ -52,7 +55,7 @@ export class Working {
   private async take(exchange: Exchange) {
     const { parameters, leftMs } = exchange;
     const room = Math.min(MOST_JOBS, parameters.optionalWhole("max") ?? 1);
-    const waitMs = (parameters.optionalWhole("wait_seconds") ?? 0) * 1_000;
+    const waitMs = Math.max(LEAST_WAIT_MS, (parameters.optionalWhole("wait_seconds") ?? 0) * 1_000);
     const maxWaitMs = Math.max(0, Math.min(waitMs, leftMs() - MARGIN_MS));
     // Each call is a worker of its own, whose lease ends by itself.
     const worker = this.queue.newRequestId();
@@ -111,7 +114,7 @@ function namedJob({ parameters }: Exchange): NamedJob {
   const [, worker, ...numbers] = /^([!-~]{1,200})\.(\d{1,15})\.(\d{1,15})\.(\d{1,15})$/
     .exec(parameters.text("job")) ?? [];
   if (worker === undefined) {
-    const state = "expected the field job of an answer to /jobs/take";
+    const state = "expected the field job of an answer to take";
     throw new TrilogError("invalid_argument", `Cannot use parameter job: ${state}`);
   }
   const [lane, offset, delivery] = numbers.map(Number);

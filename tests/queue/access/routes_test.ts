@@ -43,13 +43,13 @@ function tableFor(consumer_id: number, producer_id: number): Readonly<Record<str
     "POST /consumer/register": [CONSUME, { topic }],
     "POST /consumer/consume": [CONSUME, { topic, consumer_id }],
     "GET /consumer/consume": [CONSUME, { topic, consumer_id }],
-    "POST /jobs/take": [CONSUME, { topic, group: "mail" }],
+    "POST /topics/{topic}/groups/{group}/take": [CONSUME],
     ...Object.fromEntries(
       ["renew", "done", "retry", "release", "reject"].map((
         act,
-      ) => [`POST /jobs/${act}`, [CONSUME, { topic, group: "mail", job: "w.1.0.1" }]]),
+      ) => [`POST /topics/{topic}/groups/{group}/${act}`, [CONSUME, { job: "w.1.0.1" }]]),
     ),
-    "GET /stream": [CONSUME, { topic }],
+    "GET /topics/{topic}/stream": [CONSUME],
     "GET /size": [CONSUME, { topic, consumer_id }],
     "DELETE /consumer": [CONSUME, { consumer_id }],
     "POST /brokers/drain": [CLUSTER, { broker }],
@@ -76,7 +76,7 @@ const OPERATIONS: readonly Asked[] = [
 ];
 
 async function ask(cluster: WholeCluster, route: string, [right, parameters = {}]: Asked) {
-  const [method, path] = route.split(" ");
+  const [method, path] = route.replace("{topic}", topic).replace("{group}", "mail").split(" ");
   const given = Object.entries(parameters).map(([name, value]) => [name, String(value)]);
   const url = `http://${cluster.httpAddress}${path}?${new URLSearchParams(given)}`;
   const headers = { authorization: `Basic ${btoa("alice:alice")}` };

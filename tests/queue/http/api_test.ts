@@ -59,7 +59,10 @@ Deno.test("the reference lists every route, and each route takes what it says", 
   for (const [line, { takes }] of Object.entries(routes)) {
     if (line === "GET /metrics") continue;
     const answer = await api.ask(line);
-    if (takes.every((name) => name.startsWith("["))) assertEquals(answer.http, 200, line);
+    const needsNone = takes.every((name) => name.startsWith("["));
+    if (line.includes("{topic}") && !takes.includes("job")) {
+      assertEquals(answer.code, "no_such_topic", line);
+    } else if (needsNone) assertEquals(answer.http, 200, line);
     else {
       const named = /^Cannot use parameter (\w+):/.exec(String(answer.message))?.[1];
       assert(takes.some((name) => name.split(" ")[0] === named), `${line}: ${answer.message}`);
