@@ -1,7 +1,8 @@
-/** Each window that the first comments of the replica layer name has a test. */
+/** Each window that the replica layer's first comments, or the design of groups, name has a test. */
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
+import { GROUP_WINDOWS } from "./group_windows.ts";
 import { TESTED_LISTS, type TestedList } from "./windows.ts";
 
 const HERE = import.meta.dirname!;
@@ -9,13 +10,18 @@ const HERE = import.meta.dirname!;
 /** Items of the list that is meant; each may go on in further lines. */
 function itemsOf({ source, title }: TestedList): string[] {
   const text = Deno.readTextFileSync(join(HERE, "../lib", source));
+  if (source.endsWith(".md")) {
+    const [section] = text.split(`\n## ${title}\n`)[1].split("\n## ");
+    const table = section.split("\n\n").findLast((part) => part.startsWith("| what ")) ?? "";
+    return table.trim().split("\n").slice(2).map((row) => row.slice("| ".length));
+  }
   const [, list] = text.split(`\n * ${title}`);
   return list?.split(/\n \*(?:\n|\/)/)[0].split("\n * - ").slice(1) ?? [];
 }
 
 Deno.test("each window that a file names is listed with a test that exists", () => {
   const missing: string[] = [];
-  for (const list of TESTED_LISTS) {
+  for (const list of [...TESTED_LISTS, ...GROUP_WINDOWS]) {
     const { source, title, rows } = list;
     const items = itemsOf(list);
     const label = `${source} ${title}`;

@@ -137,12 +137,13 @@ export class BrokerMetrics {
 }
 
 const WAITED_HELP = "How long the first of these messages has waited.";
+const OLDEST_HELP = "How long the oldest open job has been there.";
 /** These two are shown only for groups that miss something. */
 const BEYOND_HELP = "New messages that the group will skip: its offset is beyond the end.";
 const COMPACTED_HELP = "When the last compaction ended, in seconds since 1970.";
 const LOSSES_HELP = "Recoveries with loss that the group has yet to pass.";
 
-const NO_POSITIONS: ShownPositions = { groups: [], consumers: [] };
+const NO_POSITIONS: ShownPositions = { groups: [], consumers: [], work: [] };
 
 /** For people who start a broker again. */
 export function directoryFamily(directory: string): MetricFamily {
@@ -169,7 +170,7 @@ function partitionFamilies(
     if (!replica.isLeader) continue;
     const labels = ["topic", topic, "partition", String(partition.partition)];
     const { startOffset, endOffset } = machine;
-    const { groups, consumers } = positions.get(partition.groupId) ?? NO_POSITIONS;
+    const { groups, consumers, work } = positions.get(partition.groupId) ?? NO_POSITIONS;
     add("partition_start_offset", "First offset kept.", labels, startOffset);
     add("partition_end_offset", "Offset after the last message.", labels, endOffset);
     add("partition_bytes", "Bytes on the leader's disk.", labels, replica.store.bytes());
@@ -195,6 +196,16 @@ function partitionFamilies(
       if (beyond > 0) add("group_beyond_end", BEYOND_HELP, ofGroup, beyond);
       const losses = lossesAhead(partition.lostRanges, offset ?? startOffset);
       if (losses.length > 0) add("group_losses", LOSSES_HELP, ofGroup, losses.length);
+    }
+    for (
+      const { group, next, oldestOpen, open } of work.slice(0, MOST_GROUP_SERIES - groupSeries)
+    ) {
+      groupSeries += 1;
+      const jobs = open + machine.messagesFrom(next);
+      const ofGroup = ["group", group, ...labels];
+      add("work_open_jobs", "Jobs that are neither finished nor dead.", ofGroup, jobs);
+      const ageMs = jobs === 0 ? 0 : waitingTimes.of(partition, Math.max(oldestOpen, startOffset));
+      if (ageMs !== null) add("work_oldest_seconds", OLDEST_HELP, ofGroup, ageMs / 1_000);
     }
   }
   return [...families].map(([name, family]) => ({ name: `trilog_${name}`, ...family }));

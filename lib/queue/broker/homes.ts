@@ -1,43 +1,37 @@
 /**
  * The homes of groups that this broker leads. Each has a keeper of positions, and a coordinator of work
- * once that is asked for. What they read and copy goes through a client of the cluster, since the messages
- * may be elsewhere.
+ * where it has work groups, or that is asked for.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";
 import { errorToWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
-import { mixOf } from "../../base/mix.ts";
 import { every } from "../../base/periodic.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { Access } from "../access/access.ts";
 import { speaking } from "../access/delegation.ts";
-import { type BatchRecord, endOffsetOf, recordsOf } from "../batch/batch_reader.ts";
-import { utf8 } from "../../base/bytes.ts";
-import { sendOneMessage } from "../client/one_message.ts";
 import type { Client } from "../client/client.ts";
-import { Coordinator, type Messages, type TopicPart } from "../groups/coordinator.ts";
-import type { Part } from "../groups/lane_supply.ts";
-import type { Lane } from "../groups/machine.ts";
+import { Coordinator } from "../groups/coordinator.ts";
 import { MemberKeeper } from "../groups/member_keeper.ts";
 import { PositionKeeper } from "../groups/position_keeper.ts";
 import type { TransactionKeeper } from "../groups/transaction_keeper.ts";
 import { AUDITED } from "../members/context.ts";
 import { workFamilies } from "../groups/work_metrics.ts";
+import { maySet } from "../groups/work_rules.ts";
 import {
   changePositionsMethod,
   deadJobsMethod,
   deleteWorkMethod,
   describeWorkMethod,
   type EndedTransaction,
-  fetchMethod,
   finishedMethod,
   groupOffsetsMethod,
   groupRequestMethod,
   keptPositionsMethod,
   listWorkMethod,
   type Method,
+  noSuchWork,
   type Place,
   positionMethod,
   positionsMethod,
@@ -45,6 +39,7 @@ import {
   restoreLaneMethod,
   saveLaneMethod,
   workMethod,
+  type WorkRequest,
 } from "../protocol/mod.ts";
 import { type Handlers, type Reach, serve } from "../protocol/calls.ts";
 import { encodeCommand, type PositionCommand } from "../partition/commands.ts";
@@ -52,9 +47,10 @@ import { offsetMethods } from "./group_offsets.ts";
 import { offsetsIn } from "./home_offsets.ts";
 import type { KeptTables } from "./positions.ts";
 import { newTransactionKeeper, serveTransactions } from "./home_transactions.ts";
+import { QueueMessages } from "./queue_messages.ts";
 import { resetWork, restoreLane, savedLaneOf } from "./saved_work.ts";
 import type { ServedPartition } from "./served_partition.ts";
-import { describedWork } from "./shown_work.ts";
+import { describedWork, positionsIn } from "./shown_work.ts";
 
 export interface HomesOptions {
   readonly clock: Clock;
@@ -67,10 +63,6 @@ export interface HomesOptions {
   readonly home: (groupId: string, epoch: number) => ServedPartition;
 }
 
-/** Bytes that are read of a partition at a time. */
-const READ_BYTES = 256 * 1024;
-/** How long a read waits for messages: then it looks whether workers still ask. */
-const READ_WAIT_MS = 1_000;
 const REQUEST_MS = 5_000;
 /** How often leaderships are looked at that have begun, or ended. */
 const LOOK_MS = 250;
@@ -81,7 +73,7 @@ interface Led {
   readonly positions: PositionKeeper;
   readonly members: MemberKeeper;
   readonly transactions: TransactionKeeper;
-  /** Null before a work group was asked for. */
+  /** Null while there is no work group, and none was asked for. */
   work: Coordinator | null;
 }
 
@@ -122,11 +114,9 @@ export class Homes {
   private serveWork(rpc: Handlers<Call>): void {
     const { access } = this.options;
     this.handle(rpc, workMethod, async (home, request, call) => {
-      const { topics, settings } = request;
-      for (const topic of topics) access.authorize(call.principal, "consume", topic);
-      const { deadLetters } = settings;
-      if (deadLetters) access.authorize(call.principal, "produce", deadLetters);
+      for (const topic of request.topics) access.authorize(call.principal, "consume", topic);
       const coordinator = await this.coordinator(home);
+      this.authorizeSettings(home, request, call);
       return await coordinator.work(request, call.from, () => call.signal.aborted);
     });
     this.handle(rpc, describeWorkMethod, async (home, { group }, call) => {
@@ -148,7 +138,9 @@ export class Homes {
     this.handle(rpc, resetWorkMethod, async (home, request, call) => {
       const coordinator = await this.coordinator(home);
       this.authorize(home, request.group, call);
-      await resetWork(home, request, coordinator.workersOf(request.group).length);
+      for (const { topic } of request.places) access.authorize(call.principal, "consume", topic);
+      coordinator.requireIdle("reset", request.group);
+      await resetWork(home, request);
       return {};
     });
     this.handle(rpc, saveLaneMethod, async (home, request, call) => {
@@ -160,8 +152,9 @@ export class Homes {
       const { lane, settings: { deadLetters } } = request;
       access.authorize(call.principal, "consume", lane?.topic ?? "*");
       if (deadLetters) access.authorize(call.principal, "produce", deadLetters);
-      await this.coordinator(home);
+      const coordinator = await this.coordinator(home);
       await restoreLane(home, this.options.queue, request);
+      coordinator.wake();
       return {};
     });
     this.handle(rpc, listWorkMethod, async (home, _, call) => {
@@ -221,14 +214,7 @@ export class Homes {
     }, "peers");
     this.handle(rpc, positionsMethod, (home, { groupIds }) => {
       home.requireLeader("ask");
-      const known = groupIds.map((groupId) => home.home!.positions.get(groupId))
-        .filter((partition) => partition !== null);
-      const partitions = known.map(({ groupId, groups, consumers }) => ({
-        groupId,
-        groups: groups.list().map(({ group, offset }) => ({ group, offset })),
-        consumers: consumers.list().map(({ nextOffset }) => nextOffset),
-      }));
-      return Promise.resolve({ partitions });
+      return Promise.resolve({ partitions: positionsIn(home.home!, groupIds) });
     }, "peers");
   }
 
@@ -279,7 +265,8 @@ export class Homes {
   async forgetDeleted(): Promise<void> {
     for (const [led, { term, positions }] of this.led) {
       if (!leadsIn(led, term)) continue;
-      const places = [...led.home!.positions.all()];
+      const lanes = led.home!.list().flatMap(({ lanes }) => [...lanes.values()]);
+      const places = [...led.home!.positions.all(), ...lanes];
       const isThere = await Promise.all(places.map((place) => this.seemsThere(place)));
       if (isThere.every((there) => there)) continue;
       // What this broker knows of topics may be old.
@@ -316,12 +303,23 @@ export class Homes {
   /** Throws unless the caller may consume all that the group works on, or where there is none. */
   private authorize({ home }: ServedPartition, group: string, call: Call): void {
     const lanes = home!.group(group)?.lanes;
-    if (lanes === undefined) {
-      const message = `Cannot find work group ${group}: there is none of that name`;
-      throw new TrilogError("no_such_group", message);
-    }
+    if (lanes === undefined) throw noSuchWork(group);
     for (const { topic } of lanes.values()) {
       this.options.access.authorize(call.principal, "consume", topic);
+    }
+  }
+
+  /** Settings hold for all topics of a group, and its dead letters are written in the worker's name. */
+  private authorizeSettings(home: ServedPartition, request: WorkRequest, call: Call): void {
+    const { group: name, topics, settings } = request;
+    const group = home.home!.group(name);
+    const sets = maySet(request) && Object.values(settings).some((value) => value !== null);
+    if (sets && group !== undefined) this.authorize(home, name, call);
+    const isNew = (topic: string) => !group!.lanes.values().some((lane) => lane.topic === topic);
+    const present = group?.settings.deadLetters;
+    const toPresent = present && topics.some(isNew) ? present : null;
+    for (const topic of [settings.deadLetters, toPresent]) {
+      if (topic) this.options.access.authorize(call.principal, "produce", topic);
     }
   }
 
@@ -342,7 +340,9 @@ export class Homes {
     const isOver = () => !leadsIn(home, term);
     const { queue } = this.options;
     const transactions = newTransactionKeeper({ home, term, isOver, positions, queue });
-    const led = { term, positions, members, transactions, work: null };
+    // Dead jobs are copied, and metrics shown, though no worker comes.
+    const work = home.home!.hasWork ? this.newCoordinator(home, term) : null;
+    const led = { term, positions, members, transactions, work };
     this.led.set(home, led);
     return led;
   }
@@ -398,10 +398,11 @@ export class Homes {
       clock,
       logger,
       machine: home.home!,
-      messages: this.messages,
+      messages: new QueueMessages(this.options.queue),
       term,
       stampMs: () => replica.stampMs(),
       isOver: () => !leadsIn(home, term),
+      barrier: () => replica.mayAnswerAlone ? Promise.resolve() : replica.readBarrier(),
       propose: async (command) => {
         const { id, answer } = await replica.propose(command);
         return { index: id.index, answer };
@@ -409,70 +410,14 @@ export class Homes {
     });
   }
 
-  private readonly messages: Messages = {
-    partitions: async (topic) => {
-      const { partitions } = await this.options.queue.topic(topic);
-      return partitions.map(({ partition, groupId }) => ({ topic, partition, groupId }));
-    },
-    offset: ({ topic, partition }, at) => this.options.queue.offset(topic, partition, at),
-    read: (place, offset) => this.read(place, offset),
-    bury: (topic, lane, record, tries) => this.bury(topic, lane, record, tries),
-  };
-
-  private async read({ topic, partition, groupId }: TopicPart, offset: number): Promise<Part> {
-    const { queue } = this.options;
-    const request = {
-      offset,
-      maxBytes: READ_BYTES,
-      minBytes: 1,
-      maxWaitMs: READ_WAIT_MS,
-      isolation: "committed",
-    } as const;
-    const bounds = { deadlineMs: REQUEST_MS, pin: { groupId } };
-    try {
-      const fetched = await queue.partitionRequest(topic, partition, fetchMethod, request, bounds);
-      const records = fetched.batches.flatMap((batch) => [...recordsOf(batch)])
-        .filter((record) => record.offset >= offset);
-      const last = fetched.batches.at(-1);
-      // A compaction has left nothing there.
-      if (records.length === 0 && last !== undefined) {
-        return await this.read({ topic, partition, groupId }, endOffsetOf(last));
-      }
-      return { records, startOffset: fetched.startOffset, endOffset: fetched.endOffset };
-    } catch (thrown) {
-      if (toTrilogError(thrown).code !== "offset_out_of_range") throw thrown;
-      // Retention has been quicker than the group.
-      const startOffset = await queue.offset(topic, partition, "earliest");
-      if (startOffset <= offset) throw thrown;
-      return await this.read({ topic, partition, groupId }, startOffset);
-    }
-  }
-
-  /** The copy names its source, and goes to the same partition whenever it is sent again. */
-  private async bury(topic: string, lane: Lane, record: BatchRecord, tries: number): Promise<void> {
-    const { queue } = this.options;
-    const { partitions } = await queue.topic(topic);
-    const source = {
-      "trilog-dead-topic": lane.topic,
-      "trilog-dead-partition": String(lane.partition),
-      "trilog-dead-offset": String(record.offset),
-      "trilog-dead-group": lane.group,
-      "trilog-dead-tries": String(tries),
-    };
-    const headers = Object.entries(source).map(([key, value]) => ({ key, value: utf8(value) }));
-    const message = { ...record, headers: [...record.headers, ...headers] };
-    const names = [lane.groupId, lane.group].flatMap((name) => [...utf8(name)]);
-    const identity = mixOf(...names, record.offset) * 2 ** 20 + record.offset % 2 ** 20;
-    const partition = record.offset % partitions.length;
-    await sendOneMessage(queue, topic, partition, message, identity, REQUEST_MS);
-  }
-
   /** Metrics of the work groups that are led here. */
   families(): MetricFamily[] {
     const groups = [...this.led].flatMap(([home, { work }]) =>
-      work === null || !home.replica.isLeader
-        ? []
-        : home.home!.list().map((group) => ({ group, workers: work.workersOf(group.name).length }))
+      work === null || !home.replica.isLeader ? [] : home.home!.list().map((group) => ({
+        group,
+        workers: work.workersOf(group.name).length,
+        stampMs: home.replica.stampMs(),
+      }))
     );
     return workFamilies(groups);
   }

@@ -23,6 +23,7 @@ import {
   HOMES_TOPIC,
   type keptPositionsMethod,
   type Method,
+  type PartitionPositions,
   type Place,
   positionMethod,
   positionsMethod,
@@ -54,10 +55,7 @@ export interface KeptTables {
 }
 
 /** Positions in one partition, for metrics. */
-export type ShownPositions = Pick<
-  AnswerOf<typeof positionsMethod>["partitions"][number],
-  "groups" | "consumers"
->;
+export type ShownPositions = Omit<PartitionPositions, "groupId">;
 
 /** Less than clients allow for one attempt. */
 const REQUEST_MS = 2_500;
@@ -164,7 +162,8 @@ export class Positions {
    * Rejects where a home does not answer.
    */
   async finishedIn(partition: ServedPartition): Promise<number | null> {
-    if (!areMoved(partition)) return null;
+    // Where the homes are there, their question raises the level of a partition that nobody writes to.
+    if (!areMoved(partition) && !this.ready) return null;
     const request = { place: placeOf(partition) };
     const answers = await Promise.all(
       Array.from({ length: HOMES }, (_, home) => this.ask(home, finishedMethod, request)),
@@ -194,8 +193,9 @@ export class Positions {
     const moved: string[] = [];
     for (const partition of partitions) {
       const { groupId, machine } = partition;
-      if (areMoved(partition)) moved.push(groupId);
-      else shown.set(groupId, shownOf(machine.describe()));
+      // Work groups are in the homes whatever the level of the partition.
+      if (areMoved(partition) || this.ready) moved.push(groupId);
+      if (!areMoved(partition)) shown.set(groupId, shownOf(machine.describe()));
     }
     if (moved.length === 0 || this.homes === null) return shown;
     const take = async (home: number) => {
@@ -208,11 +208,12 @@ export class Positions {
         request,
         bounds,
       );
-      for (const { groupId, groups, consumers } of answer.partitions) {
-        const before = shown.get(groupId) ?? { groups: [], consumers: [] };
+      for (const { groupId, groups, consumers, work } of answer.partitions) {
+        const before = shown.get(groupId) ?? { groups: [], consumers: [], work: [] };
         shown.set(groupId, {
           groups: [...before.groups, ...groups],
           consumers: [...before.consumers, ...consumers],
+          work: [...before.work, ...work],
         });
       }
     };
@@ -255,7 +256,7 @@ export class Positions {
 }
 
 export function shownOf({ groups, consumers }: PartitionDescription): ShownPositions {
-  return { groups, consumers: consumers.map(({ nextOffset }) => nextOffset) };
+  return { groups, consumers: consumers.map(({ nextOffset }) => nextOffset), work: [] };
 }
 
 /** Whether homes keep the positions of a partition: from then on it changes none. */

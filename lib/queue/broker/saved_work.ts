@@ -48,16 +48,11 @@ export async function restoreLane(
   await run(home, { kind: "restore_lane", group, groupId: place.groupId, lane });
 }
 
-/** `home`: one that leads; `workers`: how many the group has now. */
+/** `home`: one that leads. */
 export async function resetWork(
   home: ServedPartition,
   { group, places }: Pick<RequestOf<typeof resetWorkMethod>, "group" | "places">,
-  workers: number,
 ): Promise<void> {
-  if (workers > 0) {
-    const message = `Cannot reset work group ${group}: stop its workers first`;
-    throw new TrilogError("group_not_empty", message);
-  }
   await run(home, { kind: "reset", group, places });
 }
 

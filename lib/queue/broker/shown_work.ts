@@ -2,8 +2,8 @@
 
 import type { Clock } from "../../base/clock.ts";
 import type { Coordinator } from "../groups/coordinator.ts";
-import type { Lane } from "../groups/machine.ts";
-import type { WorkDescription, WorkLane } from "../protocol/mod.ts";
+import type { GroupMachine, Lane } from "../groups/machine.ts";
+import type { PartitionPositions, WorkDescription, WorkLane } from "../protocol/mod.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
 export function describedWork(
@@ -33,16 +33,33 @@ export function describedWork(
   };
 }
 
+/** How far the groups and consumers of a home have come in partitions, for their leaders' metrics. */
+export function positionsIn(home: GroupMachine, groupIds: readonly string[]): PartitionPositions[] {
+  const working = home.list();
+  return groupIds.flatMap((groupId) => {
+    const known = home.positions.get(groupId);
+    const work = working.flatMap(({ name: group, lanes }) => {
+      const table = lanes.get(groupId)?.table;
+      if (table === undefined) return [];
+      const { next, oldestOpen } = table;
+      return [{ group, next, oldestOpen, open: table.count("waiting") + table.count("taken") }];
+    });
+    if (known === null && work.length === 0) return [];
+    const groups = known?.groups.list().map(({ group, offset }) => ({ group, offset })) ?? [];
+    const consumers = known?.consumers.list().map(({ nextOffset }) => nextOffset) ?? [];
+    return [{ groupId, groups, consumers, work }];
+  });
+}
+
 function laneView({ topic, partition, table }: Lane, nowMs: number): WorkLane {
-  let delayed = 0;
-  for (const { from, to, state, mark } of table.list()) {
-    if (state === "waiting" && mark > nowMs) delayed += to - from;
-  }
+  const delayed = table.delayedAt(nowMs);
   return {
     topic,
     partition,
     first: table.first,
     next: table.next,
+    oldestOpen: table.oldestOpen,
+    isFull: table.isFull,
     waiting: table.count("waiting") - delayed,
     delayed,
     taken: table.count("taken"),

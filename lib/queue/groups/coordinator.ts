@@ -7,38 +7,22 @@
  * be made anew from the tables, and is, where an entry did not get through.
  */
 
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
-import { every } from "../../base/periodic.ts";
-import type { BatchRecord } from "../batch/batch_reader.ts";
-import type { WorkAnswer, WorkJob, WorkRequest } from "../protocol/work.ts";
+import { every, type Repeated, whileNeeded } from "../../base/periodic.ts";
+import { FULL_TABLE, type WorkAnswer, type WorkJob, type WorkRequest } from "../protocol/work.ts";
 import type { ChangeKind } from "./changes.ts";
 import { encodeCommand, type HomeCommand } from "./commands.ts";
 import { DeadLetters } from "./dead_letters.ts";
+import { Enrolment } from "./enrolment.ts";
 import { LaneChanges } from "./lane_changes.ts";
 import { Lapses } from "./lapses.ts";
-import { LaneSupply, type Part } from "./lane_supply.ts";
+import { LaneSupply } from "./lane_supply.ts";
 import type { GroupMachine, Lane, WorkGroup } from "./machine.ts";
-import { areSame, changedSettings, fateOf, USUAL_SETTINGS } from "./work_rules.ts";
+import type { Messages } from "./messages.ts";
+import { fateOf, USUAL_SETTINGS } from "./work_rules.ts";
 import { jobOf, Worker, Workers } from "./workers.ts";
-
-/** A partition of a topic, as the cluster's metadata name it. */
-export interface TopicPart {
-  readonly topic: string;
-  readonly partition: number;
-  readonly groupId: string;
-}
-
-/** The queue, as the coordinator reads it. */
-export interface Messages {
-  /** The partitions of a topic; rejects with `no_such_topic`. */
-  partitions(topic: string): Promise<readonly TopicPart[]>;
-  offset(place: TopicPart, at: "earliest" | "latest"): Promise<number>;
-  read(place: TopicPart, offset: number): Promise<Part>;
-  /** Sends a copy of a dead job; to send it again changes nothing. */
-  bury(topic: string, lane: Lane, record: BatchRecord, tries: number): Promise<void>;
-}
 
 export interface CoordinatorOptions {
   readonly clock: Clock;
@@ -51,6 +35,8 @@ export interface CoordinatorOptions {
   readonly stampMs: () => number;
   /** Has a command replicated; gives the entry's number and what the machine answered. */
   readonly propose: (command: Uint8Array) => Promise<{ index: number; answer: unknown }>;
+  /** Resolves when it is certain that no other broker led the home at the time of the call. */
+  readonly barrier: () => Promise<unknown>;
   /** Whether another term has begun. */
   readonly isOver: () => boolean;
 }
@@ -87,8 +73,6 @@ const LOOK_EVERY_MS = 50;
 const MANY_ASKS = 8;
 /** Messages that could not be read are asked for again after so long. */
 const READ_PAUSE_MS = 200;
-/** How often a topic is looked at for new partitions. */
-const TOPIC_MEMORY_MS = 5_000;
 
 export class Coordinator {
   private readonly workers = new Workers();
@@ -109,24 +93,30 @@ export class Coordinator {
   /** The last turn had many requests. */
   private isCrowded = false;
   private readonly lapses: Lapses;
-  private readonly topicsSeenMs = new Map<string, number>();
+  private readonly enrolment: Enrolment;
   private turnCount = 0;
-  private readonly looks: Timer;
+  private readonly looks: Repeated;
 
   constructor(private readonly options: CoordinatorOptions) {
-    const { machine, messages, logger } = options;
-    this.lapses = new Lapses({ ...options, workers: this.workers });
+    const { clock, machine, messages, logger } = options;
+    this.lapses = new Lapses({ ...options, workers: this.workers, lookEveryMs: LOOK_EVERY_MS });
+    this.enrolment = new Enrolment({
+      ...options,
+      run: (command) => this.run(command),
+      onSet: (group) => this.altered.add(group),
+    });
     this.deadLetters = new DeadLetters({
+      clock,
       machine,
-      read: messages.read,
-      bury: messages.bury,
-      finish: (lane, from, to) => this.order(lane, "finish", from, to),
-      onFailed: (thrown) => {
+      messages,
+      end: (lane, kind, from, to) => this.order(lane, kind, from, to),
+      onFailed: ({ group }, thrown) => {
         const reason = toTrilogError(thrown).message;
-        logger.warn("dead jobs could not be copied yet", { reason });
+        logger.warn("dead jobs could not be copied yet", { group, reason });
       },
     });
-    this.looks = every(options.clock, LOOK_EVERY_MS, () => this.look());
+    const isBusy = () => machine.hasWork || this.waiting.length > 0;
+    this.looks = every(clock, whileNeeded(LOOK_EVERY_MS, isBusy), () => this.look());
   }
 
   /** The leadership is over: workers are to ask the next leader. */
@@ -161,8 +151,25 @@ export class Coordinator {
   /** Forgets a group and how far it has come. */
   async delete(group: string): Promise<boolean> {
     const existed = this.options.machine.group(group) !== undefined;
+    this.requireIdle("delete", group);
     if (existed) await this.run({ kind: "delete_group", group });
+    this.enrolment.forget(group);
     return existed;
+  }
+
+  /** Throws where workers have jobs, or wait for some: they would do all that is finished again. */
+  requireIdle(act: string, group: string): void {
+    const waits = ({ worker, isGone }: Ask) =>
+      worker.group === group && !worker.hasLeft && !isGone();
+    const hasJobs = this.workers.of(group).some(({ jobs }) => jobs.size > 0);
+    if (!hasJobs && !this.waiting.some(waits)) return;
+    const state = "stop its workers first; a dead one counts until its lease is over";
+    throw new TrilogError("group_not_empty", `Cannot ${act} work group ${group}: ${state}`);
+  }
+
+  /** There may be a group now, where the home had none. */
+  wake(): void {
+    this.looks.hasten();
   }
 
   /** Workers of a group that are heard here, with the jobs that they have. */
@@ -196,7 +203,8 @@ export class Coordinator {
     worker: Worker,
     isGone: () => boolean,
   ): Promise<WorkAnswer> {
-    await this.prepare(request);
+    await this.enrolment.prepare(request);
+    this.wake();
     if (this.stopped) throw deposed();
     return await new Promise<WorkAnswer>((resolve, reject) => {
       const endMs = this.options.clock.monotonicMs() + request.maxWaitMs;
@@ -206,34 +214,6 @@ export class Coordinator {
       this.arrived.push({ request, wants, worker, endMs, isGone, ...given, resolve, reject });
       this.schedule();
     });
-  }
-
-  /** Makes the group, and begins in partitions that it does not know yet. */
-  private async prepare(request: WorkRequest): Promise<void> {
-    const { group: name, settings, topics, fromEnd } = request;
-    const { machine, messages, clock } = this.options;
-    const present = machine.group(name)?.settings;
-    const wanted = changedSettings(present ?? USUAL_SETTINGS, settings);
-    if (present === undefined || !areSame(present, wanted)) {
-      await this.run({ kind: "set_group", group: name, settings: wanted });
-      this.altered.add(name);
-    }
-    const begins = wanted.begins ?? (fromEnd ? "latest" : "earliest");
-    for (const topic of topics) {
-      const key = `${name} ${topic}`;
-      const nowMs = clock.monotonicMs();
-      if (nowMs - (this.topicsSeenMs.get(key) ?? -Infinity) < TOPIC_MEMORY_MS) continue;
-      const known = machine.group(name)?.lanes;
-      const added = (await messages.partitions(topic)).filter(({ groupId }) =>
-        !known?.has(groupId)
-      );
-      const partitions = await Promise.all(added.map(async (place) => {
-        const { topic, partition, groupId } = place;
-        return { topic, partition, groupId, offset: await messages.offset(place, begins) };
-      }));
-      if (partitions.length > 0) await this.run({ kind: "begin", group: name, partitions });
-      this.topicsSeenMs.set(key, nowMs);
-    }
   }
 
   private async run(command: HomeCommand): Promise<number> {
@@ -285,6 +265,8 @@ export class Coordinator {
     }
     try {
       const index = changes.isEmpty ? 0 : await this.run({ kind: "work", lanes: changes.encode() });
+      // Without an entry nothing has shown that this is the leader still, whose word on leases counts.
+      if (changes.isEmpty && asks.some(namesJobs)) await this.options.barrier();
       this.settle(changes);
       for (const { resolve } of orders) resolve();
       this.answerAll(asks, index);
@@ -357,6 +339,10 @@ export class Coordinator {
       read: (offset) => this.options.messages.read(lane, offset),
       onNews: () => this.waiting.length > 0 && this.schedule(),
       onFailed: (thrown) => this.unread(lane, thrown),
+      onFull: () => {
+        const { group, topic, partition } = lane;
+        this.options.logger.warn(`no new jobs: ${FULL_TABLE}`, { group, topic, partition });
+      },
     });
     this.supplies.set(lane.number, supply);
     return supply;
@@ -437,6 +423,9 @@ export class Coordinator {
   private look(): void {
     if (this.options.isOver()) return this.stop();
     this.deadLetters.look();
+    for (const lane of this.supplies.keys()) {
+      if (!this.options.machine.hasLane(lane)) this.supplies.delete(lane);
+    }
     const nowMs = this.options.clock.monotonicMs();
     const stampMs = this.options.stampMs();
     const isOver = this.waiting.some(({ endMs }) => endMs <= nowMs);
@@ -444,6 +433,10 @@ export class Coordinator {
       [...this.supplies.values()].some(({ dueMs }) => dueMs !== null && dueMs <= stampMs);
     if (this.lapses.look() || isOver || isDue) this.schedule();
   }
+}
+
+function namesJobs({ request: { held, results } }: Ask): boolean {
+  return results.length + (held?.length ?? 0) > 0;
 }
 
 function deposed(): TrilogError {

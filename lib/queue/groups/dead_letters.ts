@@ -1,48 +1,70 @@
 /**
- * Copies dead jobs to the topic that their group names for them, one lane at a time, and then finishes
- * them. What a crash interrupts is done again: the copy has the same identity, so that its partition
- * recognises it.
+ * Copies dead jobs to the topic that their group names for them, and then finishes them. What a crash
+ * interrupts is done again: the copy has the same identity, so that its partition recognises it. A job
+ * that cannot be copied stays dead, and holds up no other.
  */
 
-import type { BatchRecord } from "../batch/batch_reader.ts";
-import type { Part } from "./lane_supply.ts";
+import type { Clock } from "../../base/clock.ts";
+import { endOf } from "./lane_supply.ts";
 import type { GroupMachine, Lane } from "./machine.ts";
+import type { Messages } from "./messages.ts";
 
 export interface DeadLettersOptions {
+  readonly clock: Pick<Clock, "after">;
   readonly machine: GroupMachine;
-  readonly read: (lane: Lane, offset: number) => Promise<Part>;
-  readonly bury: (topic: string, lane: Lane, record: BatchRecord, tries: number) => Promise<void>;
-  readonly finish: (lane: Lane, from: number, to: number) => Promise<void>;
-  readonly onFailed: (thrown: unknown) => void;
+  readonly messages: Messages;
+  readonly end: (lane: Lane, kind: "finish" | "lose", from: number, to: number) => Promise<void>;
+  readonly onFailed: (lane: Lane, thrown: unknown) => void;
 }
 
+/** After a failure a lane waits so long. */
+const PAUSE_MS = 5_000;
+
 export class DeadLetters {
-  private busy = false;
+  private readonly busy = new WeakSet<Lane>();
+  /** Where a lane goes on: behind the last job that was tried. */
+  private readonly resumes = new WeakMap<Lane, number>();
 
   constructor(private readonly options: DeadLettersOptions) {}
 
-  /** Begins with the next dead jobs, unless some are under way. */
+  /** Begins with the next dead jobs of each lane, unless some are under way there. */
   look(): void {
-    if (this.busy) return;
-    for (const { settings: { deadLetters }, lanes } of this.options.machine.list()) {
-      const lane = [...lanes.values()].find(({ table }) => table.count("dead") > 0);
-      if (deadLetters === null || lane === undefined) continue;
-      this.busy = true;
-      this.buryOf(deadLetters, lane).catch(this.options.onFailed).finally(() => this.busy = false);
-      return;
+    const { machine, clock, onFailed } = this.options;
+    for (const { settings: { deadLetters }, lanes } of machine.list()) {
+      if (deadLetters === null) continue;
+      for (const lane of lanes.values()) {
+        if (lane.table.count("dead") === 0 || this.busy.has(lane)) continue;
+        this.busy.add(lane);
+        const free = () => void this.busy.delete(lane);
+        this.buryNext(deadLetters, lane).then(free, (thrown) => {
+          onFailed(lane, thrown);
+          clock.after(PAUSE_MS, free);
+        });
+      }
     }
   }
 
-  private async buryOf(topic: string, lane: Lane): Promise<void> {
-    const { read, bury, finish } = this.options;
-    const dead = [...lane.table.list()].find(({ state }) => state === "dead");
-    if (dead === undefined) return;
-    const { records, endOffset } = await read(lane, dead.from);
-    const readTo = Math.min(dead.to, (records.at(-1)?.offset ?? endOffset - 1) + 1);
-    for (const record of records) {
-      if (record.offset < dead.to) await bury(topic, lane, record, dead.tries);
+  /** Those that one read brings. */
+  private async buryNext(topic: string, lane: Lane): Promise<void> {
+    const { messages, end } = this.options;
+    const { table } = lane;
+    const deadFrom = (from: number) => table.list(from).find(({ state }) => state === "dead");
+    const { from, to } = deadFrom(this.resumes.get(lane) ?? 0) ?? deadFrom(0)!;
+    const part = await messages.read(lane, from);
+    const kept = part.records[0]?.offset ?? endOf(part);
+    // Retention or a compaction has taken their messages.
+    if (kept > from) return await end(lane, "lose", from, Math.min(to, kept));
+    const copied: number[] = [];
+    try {
+      for (const record of part.records) {
+        const job = table.at(record.offset);
+        if (job?.state !== "dead") continue;
+        this.resumes.set(lane, record.offset + 1);
+        await messages.bury(topic, lane, record, job.tries);
+        copied.push(record.offset);
+      }
+    } finally {
+      await Promise.all(copied.map((offset) => end(lane, "finish", offset, offset + 1)));
     }
-    // Those that retention has taken have no copy.
-    await finish(lane, dead.from, Math.max(dead.from + 1, readTo));
   }
 }

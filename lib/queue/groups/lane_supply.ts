@@ -10,6 +10,7 @@ import type { BatchRecord } from "../batch/batch_reader.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../protocol/work.ts";
 import type { Change, ChangeKind } from "./changes.ts";
 import { KeyOrder } from "./key_order.ts";
+import { later } from "./work_rules.ts";
 import type { WorkTable } from "./work_table.ts";
 
 /** Messages of a partition that follow each other. */
@@ -20,6 +21,11 @@ export interface Part {
   readonly endOffset: number;
 }
 
+/** The offset behind what a read has covered. */
+export function endOf({ records, endOffset }: Part): number {
+  return (records.at(-1)?.offset ?? endOffset - 1) + 1;
+}
+
 export interface SupplyOptions {
   readonly table: WorkTable;
   readonly ordered: boolean;
@@ -28,6 +34,8 @@ export interface SupplyOptions {
   /** There may be more to hand out. */
   readonly onNews: () => void;
   readonly onFailed: (thrown: unknown) => void;
+  /** The table is full, for the first time under this leader. */
+  readonly onFull: () => void;
 }
 
 /** Takes note of what is to become of jobs. */
@@ -39,10 +47,20 @@ interface Due {
   readonly to: number;
 }
 
+/** What a read has brought for the offsets [from, to). */
+interface Loaded {
+  readonly from: number;
+  readonly to: number;
+  readonly startOffset: number;
+  readonly records: ReadonlyMap<number, BatchRecord>;
+}
+
 /** Messages are read ahead while fewer are at hand. */
 const LOW_RECORDS = 256;
 /** No more is read while so many jobs wait for others of their keys. */
 const MOST_BLOCKED = 10_000;
+/** Later times would be no safe integers when they are rounded and stored. */
+const LATEST_MS = 2 ** 50;
 
 export class LaneSupply {
   private readonly due = new Heap<Due>((left, right) =>
@@ -61,6 +79,9 @@ export class LaneSupply {
   private next: number;
   /** Jobs that this turn has named: the table does not know it before the entry is committed. */
   private readonly named = new Set<number>();
+  /** The last read for due jobs: their neighbours are often due next. */
+  private loaded: Loaded | null = null;
+  private wasFull = false;
   private isReading = false;
   private isLoading = false;
   private readonly keys: KeyOrder | null;
@@ -87,14 +108,26 @@ export class LaneSupply {
     for (let record = this.again.shift(); record !== undefined; record = this.again.shift()) {
       if (this.isWaiting(record.offset, nowMs) && this.mayGo(record, nowMs, note)) return record;
     }
+    if (this.options.table.isFull) {
+      if (!this.wasFull) this.options.onFull();
+      this.wasFull = true;
+      return null;
+    }
+    return this.takeFresh(nowMs, note);
+  }
+
+  private takeFresh(nowMs: number, note: Note): BatchRecord | null {
     for (let record = this.fresh.shift(); record !== undefined; record = this.fresh.shift()) {
       const { offset } = record;
       this.passOver(offset, note);
       this.next = offset + 1;
-      const notBeforeMs = timeIn(record, NOT_BEFORE_HEADER);
-      if (notBeforeMs > nowMs) note("defer", offset, offset + 1, notBeforeMs);
+      const pauseMs = timeIn(record, NOT_BEFORE_HEADER) - nowMs;
+      if (pauseMs > 0) note("defer", offset, offset + 1, later(nowMs, pauseMs));
       else if (this.mayGo(record, nowMs, note)) return record;
     }
+    // Retention may have left no message behind those that it took.
+    this.passOver(this.startOffset, note);
+    this.next = Math.max(this.next, this.startOffset);
     return null;
   }
 
@@ -126,6 +159,7 @@ export class LaneSupply {
   /** A change is in the log. */
   applied({ kind, from, to, untilMs }: Change): void {
     this.named.clear();
+    if (this.options.table.count("waiting") === 0) this.loaded = null;
     const waits = kind === "retry" || kind === "release" || kind === "revive" ||
       // Else the job waits for another one of its key.
       (kind === "defer" && untilMs > 0);
@@ -166,53 +200,71 @@ export class LaneSupply {
   }
 
   private async readOn(): Promise<void> {
-    const { records, startOffset, endOffset } = await this.options.read(this.nextRead);
-    this.startOffset = startOffset;
-    for (const record of records) if (record.offset >= this.nextRead) this.fresh.push(record);
-    this.nextRead = Math.max(this.nextRead, (records.at(-1)?.offset ?? endOffset - 1) + 1);
+    const part = await this.options.read(this.nextRead);
+    this.startOffset = part.startOffset;
+    for (const record of part.records) if (record.offset >= this.nextRead) this.fresh.push(record);
+    this.nextRead = Math.max(this.nextRead, endOf(part));
   }
 
-  /** Fetches the messages of jobs that are due. */
+  /** Fetches the messages of jobs that are due, with one read at most. */
   private async load(nowMs: number): Promise<void> {
     if (this.learnedTo < this.learnTo) return await this.learnKeys();
-    const next = this.due.pop()!;
-    try {
-      await this.loadDue(next, nowMs);
-    } catch (thrown) {
-      this.due.push(next);
-      throw thrown;
+    while ((this.dueMs ?? Infinity) <= nowMs && this.again.length < LOW_RECORDS) {
+      const due = this.due.pop()!;
+      const [first] = this.waitingOf(due, nowMs);
+      if (first === undefined) continue;
+      const { loaded } = this;
+      if (loaded !== null && first.from >= loaded.from && first.from < loaded.to) {
+        this.takeUp({ ...due, from: first.from }, loaded, nowMs);
+        continue;
+      }
+      try {
+        this.takeUp({ ...due, from: first.from }, await this.loadFrom(first.from), nowMs);
+      } catch (thrown) {
+        this.due.push(due);
+        throw thrown;
+      }
+      return;
     }
   }
 
-  private async loadDue({ from, to, untilMs }: Due, nowMs: number): Promise<void> {
-    const wanted = [...this.options.table.list(from, to)].filter(({ state, mark }) =>
+  private waitingOf({ from, to }: Pick<Due, "from" | "to">, nowMs: number) {
+    return this.options.table.list(from, to).filter(({ state, mark }) =>
       state === "waiting" && mark <= nowMs
     );
-    if (wanted.length === 0) return;
-    const first = wanted[0].from;
-    const { records, startOffset, endOffset } = await this.options.read(first);
-    const readTo = Math.max(first + 1, Math.min(to, (records.at(-1)?.offset ?? endOffset - 1) + 1));
-    const found = new Map(records.map((record) => [record.offset, record]));
-    for (const jobs of wanted) {
-      for (let offset = jobs.from; offset < Math.min(jobs.to, readTo); offset += 1) {
-        const record = found.get(offset);
+  }
+
+  private async loadFrom(from: number): Promise<Loaded> {
+    const part = await this.options.read(from);
+    const records = new Map(part.records.map((record) => [record.offset, record]));
+    const to = Math.max(from + 1, endOf(part));
+    return this.loaded = { from, to, startOffset: part.startOffset, records };
+  }
+
+  /** As far as the read goes; the rest stays due. */
+  private takeUp(due: Due, { to, startOffset, records }: Loaded, nowMs: number): void {
+    for (const jobs of this.waitingOf({ from: due.from, to: Math.min(due.to, to) }, nowMs)) {
+      for (let offset = jobs.from; offset < jobs.to; offset += 1) {
+        const record = records.get(offset);
         if (record !== undefined) this.again.push(record);
         // A compaction may have taken what a later message of its key supersedes.
         else this.missing.push({ offset, kind: offset < startOffset ? "lose" : "pass" });
       }
     }
-    if (readTo < to) this.due.push({ untilMs, from: readTo, to });
+    if (to < due.to) this.due.push({ ...due, from: to });
   }
 
   private async learnKeys(): Promise<void> {
     const { table, read } = this.options;
-    const { records, endOffset } = await read(this.learnedTo);
-    for (const { offset, key } of records) {
-      const jobs = table.at(offset);
-      if (jobs?.state === "waiting" || jobs?.state === "taken") this.keys!.enter(offset, key);
+    const part = await read(this.learnedTo);
+    for (const record of part.records) {
+      const { state, tries } = table.at(record.offset) ?? {};
+      // A message that its producer has put off holds up no other before its first try.
+      const isPutOff = tries === 0 && timeIn(record, NOT_BEFORE_HEADER) > 0;
+      const isOpen = state === "taken" || (state === "waiting" && !isPutOff);
+      if (isOpen) this.keys!.enter(record.offset, record.key);
     }
-    const readTo = (records.at(-1)?.offset ?? endOffset - 1) + 1;
-    this.learnedTo = Math.max(this.learnedTo + 1, readTo);
+    this.learnedTo = Math.max(this.learnedTo + 1, endOf(part));
   }
 }
 
@@ -220,5 +272,5 @@ export class LaneSupply {
 function timeIn({ headers }: BatchRecord, name: string): number {
   const header = headers.find(({ key }) => key === name);
   const timeMs = Number(header?.value == null ? 0 : displayText(header.value));
-  return Number.isSafeInteger(timeMs) && timeMs > 0 ? timeMs : 0;
+  return Number.isSafeInteger(timeMs) && timeMs > 0 ? Math.min(timeMs, LATEST_MS) : 0;
 }

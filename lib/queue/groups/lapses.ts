@@ -16,7 +16,12 @@ export interface LapsesOptions {
   readonly machine: GroupMachine;
   readonly workers: Workers;
   readonly stampMs: () => number;
+  /** How often {@link Lapses.look} is called. */
+  readonly lookEveryMs: number;
 }
+
+/** Where so many looks are missed, this process has slept, or was busy. */
+const MISSED_LOOKS = 4;
 
 export class Lapses {
   /**
@@ -24,11 +29,12 @@ export class Lapses {
    * out: since this leader began.
    */
   private readonly orphans = new Map<string, number | null>();
-  private readonly startedMs: number;
+  private startedMs: number;
+  private lookedMs: number;
   private isDue = false;
 
   constructor(private readonly options: LapsesOptions) {
-    this.startedMs = options.clock.monotonicMs();
+    this.startedMs = this.lookedMs = options.clock.monotonicMs();
   }
 
   /** An entry got lost, or its answer: nobody may have what it handed out. */
@@ -39,8 +45,8 @@ export class Lapses {
 
   /** Whether a lease is over; {@link collect} then gives the jobs back. */
   look(): boolean {
-    const { machine, workers, clock } = this.options;
-    const nowMs = clock.monotonicMs();
+    const { machine, workers } = this.options;
+    const nowMs = this.awake();
     const isSilent = [...workers.all()].some(({ group, heardMs }) =>
       nowMs - heardMs > (machine.group(group)?.settings.leaseMs ?? 0)
     );
@@ -52,8 +58,8 @@ export class Lapses {
   collect(changes: LaneChanges): void {
     if (!this.isDue) return;
     this.isDue = false;
-    const { machine, workers, clock, logger } = this.options;
-    const nowMs = clock.monotonicMs();
+    const { machine, workers, logger } = this.options;
+    const nowMs = this.awake();
     for (const worker of [...workers.all()]) {
       const group = machine.group(worker.group);
       const leaseMs = group?.settings.leaseMs ?? 0;
@@ -68,6 +74,22 @@ export class Lapses {
       for (const { lane, offset } of held) this.giveBack(group, lane, offset, changes);
     }
     for (const group of machine.list()) this.collectOrphans(group, nowMs, changes);
+  }
+
+  /** Gives the time. While this process slept, nobody could be heard: that is no worker's silence. */
+  private awake(): number {
+    const { clock, workers, lookEveryMs } = this.options;
+    const nowMs = clock.monotonicMs();
+    const sleptMs = nowMs - this.lookedMs - lookEveryMs;
+    this.lookedMs = nowMs;
+    if (sleptMs < MISSED_LOOKS * lookEveryMs) return nowMs;
+    const later = (sinceMs: number) => Math.min(nowMs, sinceMs + sleptMs);
+    for (const worker of workers.all()) worker.heardMs = later(worker.heardMs);
+    for (const [group, sinceMs] of this.orphans) {
+      if (sinceMs !== null) this.orphans.set(group, later(sinceMs));
+    }
+    this.startedMs = later(this.startedMs);
+    return nowMs;
   }
 
   private orphansSinceMs({ name }: WorkGroup): number {

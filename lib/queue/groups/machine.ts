@@ -58,6 +58,15 @@ export class GroupMachine implements StateMachine {
     return this.groups.get(name);
   }
 
+  /** Whether there is a work group. */
+  get hasWork(): boolean {
+    return this.groups.size > 0;
+  }
+
+  hasLane(number: number): boolean {
+    return this.lanes.has(number);
+  }
+
   /** Sorted by name. */
   list(): WorkGroup[] {
     return [...this.groups.keys()].sort().map((name) => this.groups.get(name)!);

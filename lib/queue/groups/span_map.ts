@@ -70,6 +70,7 @@ class Chunk {
 
 export class SpanMap {
   private readonly chunks: Chunk[] = [];
+  private kept = 0;
 
   /** Covers no offset yet; the first that it will cover is `end`. */
   constructor(private end: number = 0) {}
@@ -86,7 +87,7 @@ export class SpanMap {
 
   /** How many spans are kept; neighbours in two chunks may be alike. */
   get size(): number {
-    return this.chunks.reduce((sum, { size }) => sum + size, 0);
+    return this.kept;
   }
 
   /** Covers the offsets from `to` on, up to before `end`. */
@@ -97,6 +98,7 @@ export class SpanMap {
       const chunk = last !== undefined && last.size < CHUNK_SPANS ? last : this.addChunk();
       chunk.put(chunk.size, this.end, tag, mark);
       chunk.size += 1;
+      this.kept += 1;
     }
     this.end = end;
   }
@@ -116,16 +118,17 @@ export class SpanMap {
   /** Covers nothing before `offset` any more. */
   dropBefore(offset: number): void {
     if (offset >= this.end) {
-      this.chunks.length = 0;
+      this.chunks.length = this.kept = 0;
       this.end = Math.max(this.end, offset);
       return;
     }
     if (offset <= this.from) return;
-    this.chunks.splice(0, this.chunkAt(offset));
+    for (const { size } of this.chunks.splice(0, this.chunkAt(offset))) this.kept -= size;
     const [first] = this.chunks;
     const at = placeIn(first, offset);
     first.froms[at] = offset;
     first.shift(at, -at);
+    this.kept -= at;
   }
 
   /** Tag and mark of an offset; null where it is not covered. */
@@ -200,6 +203,7 @@ export class SpanMap {
     const restGoesOn = hasRest && rest.tag === tag && rest.mark === mark;
     const kept = hasRest && !restGoesOn ? 2 : 1;
     chunk.shift(after, first + kept - after);
+    this.kept += first + kept - after;
     chunk.put(first, start, tag, mark);
     if (kept === 2) chunk.put(first + 1, to, rest.tag, rest.mark);
     if (chunk.size > CHUNK_SPANS) this.chunks.splice(place + 1, 0, chunk.cut());

@@ -1,7 +1,7 @@
 /** PURE. What the leader decides about a job that a worker did not finish. */
 
 import { TrilogError } from "../../base/errors.ts";
-import type { Outcome, WantedSettings, WorkSettings } from "../protocol/work.ts";
+import type { Outcome, WantedSettings, WorkRequest, WorkSettings } from "../protocol/work.ts";
 import type { Change } from "./changes.ts";
 import type { Jobs } from "./work_table.ts";
 
@@ -30,6 +30,14 @@ export function changedSettings(present: WorkSettings, wanted: WantedSettings): 
   };
 }
 
+/**
+ * Whether a request's settings change those of a group: a worker's first one does, and one that is about
+ * nothing else. Workers that differ would otherwise take turns, with an entry each time.
+ */
+export function maySet({ turn, topics }: Pick<WorkRequest, "turn" | "topics">): boolean {
+  return turn === 1 || topics.length === 0;
+}
+
 export function areSame(left: WorkSettings, right: WorkSettings): boolean {
   return (Object.keys(left) as (keyof WorkSettings)[]).every((name) => left[name] === right[name]);
 }
@@ -44,9 +52,9 @@ export function nextTryMs(
   return later(nowMs, pauseMs);
 }
 
-/** A stamp after a pause, rounded up by at most an eighth of it: neighbours then share a span. */
+/** A stamp after a pause, rounded up by an eighth of it or a second at most: neighbours share a span. */
 export function later(nowMs: number, pauseMs: number): number {
-  const grain = 2 ** Math.max(0, Math.floor(Math.log2(Math.max(1, pauseMs / 8))));
+  const grain = 2 ** Math.floor(Math.log2(Math.min(1_024, Math.max(1, pauseMs / 8))));
   return Math.ceil((nowMs + pauseMs) / grain) * grain;
 }
 

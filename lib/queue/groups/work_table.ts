@@ -16,6 +16,9 @@ import { type Span, SpanMap } from "./span_map.ts";
 const STATES = ["finished", "waiting", "taken", "dead"] as const;
 export type JobState = typeof STATES[number];
 
+/** They take 20 to 40 MB on each replica. */
+const MOST_SPANS = 1_000_000;
+
 /** Neighbouring jobs that are alike. */
 export interface Jobs {
   readonly from: number;
@@ -101,9 +104,25 @@ export class WorkTable {
     return this.counts[state];
   }
 
-  /** What the table takes in memory is a matter of these. */
-  get spans(): number {
-    return this.jobs.size;
+  /** Whether it takes so much memory that new jobs have to wait. */
+  get isFull(): boolean {
+    return this.jobs.size >= MOST_SPANS;
+  }
+
+  /** The first job that is neither finished nor dead, or would be. */
+  get oldestOpen(): number {
+    const isOpen = ({ state }: Jobs) => state === "waiting" || state === "taken";
+    const hasOpen = this.counts.waiting + this.counts.taken > 0;
+    return hasOpen ? this.list().find(isOpen)!.from : this.next;
+  }
+
+  /** How many of the waiting jobs are not due at a stamp. */
+  delayedAt(nowMs: number): number {
+    let delayed = 0;
+    for (const { from, to, state, mark } of this.counts.waiting > 0 ? this.list() : []) {
+      if (state === "waiting" && mark > nowMs) delayed += to - from;
+    }
+    return delayed;
   }
 
   /** One job; null where it is finished and forgotten, or was never handed out. */

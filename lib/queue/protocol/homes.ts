@@ -113,10 +113,13 @@ export const positionsMethod = readMethod(
       groups: t.list(t.record({ group: t.text, offset: t.nullable(t.whole) })),
       /** Where the consumers of the HTTP API go on. */
       consumers: t.list(t.whole),
+      /** `open`: jobs before `next` that are neither finished nor dead. */
+      work: t.list(t.record({ group: t.name, next: t.whole, oldestOpen: t.whole, open: t.whole })),
     })),
   }),
   POSITIONS,
 );
+export type PartitionPositions = AnswerOf<typeof positionsMethod>["partitions"][number];
 
 /**
  * What a partition has kept itself of the groups and consumers of one home. From the answer on it

@@ -4,12 +4,17 @@
  */
 
 import * as t from "../../base/codec.ts";
+import { TrilogError } from "../../base/errors.ts";
 import { type AnswerOf, method, partitionFields, readMethod, type RequestOf } from "./method.ts";
 
 /** A header with the time before which a message is not to be worked on, milliseconds since 1970. */
 export const NOT_BEFORE_HEADER = "trilog-not-before";
 /** The same for the time from which on it need not be worked on any more. */
 export const EXPIRES_HEADER = "trilog-expires";
+
+/** Why a group hands out no new jobs of a partition, and what helps. */
+export const FULL_TABLE = "it keeps a million ranges of jobs that are put off, out or dead; " +
+  "new ones follow as these are finished (trilog group dead --drop finishes the dead)";
 
 /**
  * The topic whose partitions are the homes of groups: placed, moved and recovered like all others. It
@@ -20,6 +25,11 @@ export const HOMES = 16;
 /** Level of a cluster from which on it may have them. */
 export const HOMES_SINCE = 2;
 const WORK = { since: HOMES_SINCE, act: "use work groups" } as const;
+
+export function noSuchWork(group: string): TrilogError {
+  const message = `Cannot find work group ${group}: there is none of that name`;
+  return new TrilogError("no_such_group", message);
+}
 
 /** Makes the homes where there are none yet, for a worker on these topics. */
 export const openHomesMethod = method(
@@ -118,6 +128,7 @@ export const workMethod = method(
     places: t.nullable(t.list(t.record({ topic: t.name, partition: t.whole }))),
     /** Where a partition is new to the group, it begins behind the last message, not at the first. */
     fromEnd: t.flag,
+    /** They count in its first turn, and where there is no such group. */
     settings: wantedSettings,
     results: t.list(workResult),
     /**
@@ -246,6 +257,10 @@ const workLane = t.record({
   /** All jobs before it are finished; those from `next` on were never handed out. */
   first: t.whole,
   next: t.whole,
+  /** The first job that is neither finished nor dead, or `next`. */
+  oldestOpen: t.whole,
+  /** See {@link FULL_TABLE}. */
+  isFull: t.flag,
   /** Of those before `next`: what is due. */
   waiting: t.whole,
   /** Put off, or in the pause before a retry. */

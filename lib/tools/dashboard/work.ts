@@ -4,6 +4,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { describeWork, oldestAtMs } from "../../queue/client/work_groups.ts";
 import type { Route } from "../../queue/http/exchange.ts";
 import { success } from "../../queue/http/message.ts";
+import { noSuchWork } from "../../queue/protocol/mod.ts";
 import type { FeedOptions } from "./feed.ts";
 
 export function workRoute({ client, clock }: FeedOptions): Route {
@@ -13,10 +14,7 @@ export function workRoute({ client, clock }: FeedOptions): Route {
     async run({ parameters, mayReadLog }) {
       const group = parameters.text("group");
       const work = await describeWork(client, group);
-      if (work === null) {
-        const message = `Cannot find work group ${group}: there is none of that name`;
-        throw new TrilogError("no_such_group", message);
-      }
+      if (work === null) throw noSuchWork(group);
       // The homes have answered this server, which may see all.
       const hidden = work.lanes.find(({ topic }) => !mayReadLog(topic));
       if (hidden !== undefined) {

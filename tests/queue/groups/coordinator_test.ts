@@ -3,24 +3,8 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { encodeCommand, type HomeCommand } from "../../../lib/queue/groups/commands.ts";
 import { USUAL_SETTINGS } from "../../../lib/queue/groups/work_rules.ts";
-import type { Outcome, WorkJob, WorkResult } from "../../../lib/queue/protocol/work.ts";
-import { WorkWorld } from "./work_world.ts";
-
-const resultOf = ({ lane, offset, delivery }: WorkJob, outcome: Outcome): WorkResult => ({
-  lane,
-  offset,
-  delivery,
-  outcome,
-  pauseMs: null,
-});
-
-/** Asks once, and runs until the answer is there. */
-async function ask(world: WorkWorld, ...request: Parameters<WorkWorld["request"]>) {
-  let jobs: readonly WorkJob[] | null = null;
-  void world.leader.work(world.request(...request), "host").then((answer) => jobs = answer.jobs);
-  await world.scheduler.runUntil(world.scheduler.nowMs + 60_000, () => jobs !== null);
-  return jobs! as readonly WorkJob[];
-}
+import type { WorkJob, WorkResult } from "../../../lib/queue/protocol/work.ts";
+import { ask, resultOf, WorkWorld } from "./work_world.ts";
 
 Deno.test("jobs go to one worker each; one that fails comes again after its pause, then it is dead", async () => {
   const world = new WorkWorld({ retries: 1, backoffMs: 1_000 });

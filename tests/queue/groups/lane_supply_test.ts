@@ -21,6 +21,7 @@ Deno.test("a job that waits for another try is over when a compaction has taken 
     ordered: false,
     read: () => Promise.resolve({ records: [later], startOffset: 0, endOffset: 51 }),
     onNews() {},
+    onFull() {},
     onFailed(thrown) {
       throw thrown;
     },

@@ -16,6 +16,7 @@ import {
   listGroupsMethod,
   openHomesMethod,
   reserveGenerationMethod,
+  takenGroupsMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { KafkaMembers } from "../manager/kafka_group_fixture.ts";
 import { Managers } from "../manager/manager_fixture.ts";
@@ -211,5 +212,43 @@ Deno.test("a home expels a dead member that it has taken over from the managers"
       await managers.pass(second);
     }
     assertEquals(machine.members.memberCount("own"), 1);
+  }, managers);
+});
+
+Deno.test("managers that do not hear that a home has all are told again", async () => {
+  const managers = managersWithHomes();
+  await KafkaMembers.with(async () => {
+    await managers.ask(reserveGenerationMethod, { requestId: "r", group: "g", topic: "t" });
+    const call = managers.call.bind(managers);
+    managers.call = (method, ...rest) =>
+      method.name === takenGroupsMethod.name
+        ? Promise.reject(new TrilogError("unavailable", "Cannot ask: test"))
+        : call(method, ...rest);
+    managers.level = 2;
+    await managers.ask(openHomesMethod, { topics: ["t"] });
+    await managers.ask(describeGroupMethod, { group: "g" });
+    await managers.pass(5 * second);
+    const { state } = managers.servers.get("m1")!.machine;
+    const { members } = managers.homes!.of(homeOf("g")).machine;
+    assertEquals([state.groups.size, members.groups.size], [1, 1]);
+    managers.call = call;
+    await managers.pass(2 * second);
+    assertEquals([state.groups.size, members.groups.size], [0, 1]);
+  }, managers);
+});
+
+Deno.test("a new leader of a home gives its members a whole session", async () => {
+  const managers = managersWithHomes();
+  await KafkaMembers.with(async () => {
+    managers.level = 2;
+    await managers.pass(second);
+    await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
+    const present = () => managers.homes!.of(homeOf("own")).machine.members.memberCount("own");
+    await managers.pass(8 * second);
+    managers.homes!.elect(homeOf("own"));
+    await managers.pass(8 * second);
+    assertEquals(present(), 1);
+    await managers.pass(5 * second);
+    assertEquals(present(), 0);
   }, managers);
 });

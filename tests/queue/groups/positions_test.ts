@@ -151,3 +151,16 @@ Deno.test("a takeover that a change of leader cuts short begins again, and nothi
     "topic_replaced",
   );
 });
+
+Deno.test("a home that goes on from an older state has older positions, and takes none over again", async () => {
+  const home = new Home();
+  const keep = { kind: "keep_offset", group: "g", born: 0, generation: 1, member: "m" } as const;
+  home.partitions[0].command({ ...keep, offset: 1, metadata: null });
+  await home.change(0, { ...keep, offset: 3, metadata: null });
+  const older = home.machine.snapshot();
+  await home.change(0, { ...keep, offset: 7, metadata: null });
+  home.machine.restore(older);
+  await home.elect().know(place(0));
+  const { groups } = home.machine.positions.get(place(0).groupId)!;
+  assertEquals([groups.committed("g", 0), home.asked], [3, 1]);
+});

@@ -4,6 +4,7 @@ import { WorkWorld } from "./work_world.ts";
 
 Deno.test("metrics show a work group's jobs by state", async () => {
   const world = new WorkWorld();
+  world.produce(0, null, { "trilog-not-before": "60000" });
   for (let at = 0; at < 3; at += 1) world.produce(0);
   const taken = world.leader.work(world.request("a", { turn: 1, room: 2, maxWaitMs: 100 }), "host");
   await world.run(1_000);
@@ -11,12 +12,13 @@ Deno.test("metrics show a work group's jobs by state", async () => {
   const done = { ...job, outcome: "done", pauseMs: null } as const;
   void world.leader.work(world.request("a", { results: [done] }), "host");
   await world.run(100);
-  const families = workFamilies([{ group: world.machine.group("g")!, workers: 1 }]);
+  const families = workFamilies([{ group: world.machine.group("g")!, workers: 1, stampMs: 1_100 }]);
   const values = families.flatMap(({ name, samples }) =>
     samples.map(({ labels, value }) => [name, ...labels.slice(2), value].join(" "))
   );
   assertEquals(values, [
     "trilog_work_jobs state waiting 0",
+    "trilog_work_jobs state delayed 1",
     "trilog_work_jobs state taken 1",
     "trilog_work_jobs state dead 0",
     "trilog_work_finished_jobs_total 1",

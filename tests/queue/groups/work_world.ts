@@ -1,5 +1,6 @@
 /** A home of groups with one leader after the other, and a topic that it reads: on virtual time. */
 
+import { assert } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { BatchRecord } from "../../../lib/queue/batch/batch_reader.ts";
@@ -7,14 +8,25 @@ import { Coordinator } from "../../../lib/queue/groups/coordinator.ts";
 import type { Part } from "../../../lib/queue/groups/lane_supply.ts";
 import { GroupMachine } from "../../../lib/queue/groups/machine.ts";
 import { USUAL_SETTINGS } from "../../../lib/queue/groups/work_rules.ts";
-import type { WorkRequest, WorkSettings } from "../../../lib/queue/protocol/work.ts";
+import type { WorkTable } from "../../../lib/queue/groups/work_table.ts";
+import type {
+  Outcome,
+  WorkJob,
+  WorkRequest,
+  WorkResult,
+  WorkSettings,
+} from "../../../lib/queue/protocol/work.ts";
 import { exactClock, SimClock } from "../../../lib/tools/sim/clock.ts";
 import { SimProcess } from "../../../lib/tools/sim/process.ts";
 import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
 
+/** The longest chain of awaits, with room to spare. */
+const MICROTASK_TURNS = 40;
+
 export class WorkWorld {
-  readonly scheduler = new Scheduler();
-  readonly clock = new SimClock(new SimProcess(this.scheduler, "broker"), exactClock);
+  readonly scheduler = new Scheduler(MICROTASK_TURNS);
+  readonly process = new SimProcess(this.scheduler, "broker");
+  readonly clock = new SimClock(this.process, exactClock);
   readonly machine = new GroupMachine();
   readonly topic: BatchRecord[][] = [];
   startOffset = 0;
@@ -27,6 +39,15 @@ export class WorkWorld {
 
   /** Time until an entry is committed. */
   entryMs = 1;
+  /** The leader reaches no majority, and does not know it yet. */
+  isCutOff = false;
+  /** Offsets of the dead letters, as they came. */
+  readonly buried: number[] = [];
+  /** Whether a dead letter is refused. */
+  refuses: (group: string, offset: number) => boolean = () => false;
+  /** Reads so far that found messages. */
+  reads = 0;
+  readonly warnings: string[] = [];
   /** Reads that fail from now on. */
   unread = 0;
 
@@ -47,10 +68,16 @@ export class WorkWorld {
     const isOver = () => term !== this.term;
     return new Coordinator({
       clock,
-      logger: silentLogger,
+      logger: Object.create(silentLogger, {
+        warn: { value: (text: string) => this.warnings.push(text) },
+      }),
       machine,
       term,
       isOver,
+      barrier: () =>
+        this.isCutOff
+          ? Promise.reject(new TrilogError("not_leader", "Cannot read: test"))
+          : Promise.resolve(),
       stampMs: () => Math.round(clock.monotonicMs()),
       propose: (command) =>
         new Promise((resolve, reject) => {
@@ -67,19 +94,28 @@ export class WorkWorld {
         }),
       messages: {
         partitions: (topic) =>
-          Promise.resolve(
-            this.topic.map((_, partition) => ({ topic, partition, groupId: `p/1/${partition}` })),
-          ),
+          topic === "missing"
+            ? Promise.reject(new TrilogError("no_such_topic", "Cannot find it: test"))
+            : Promise.resolve(
+              this.topic.map((_, partition) => ({ topic, partition, groupId: `p/1/${partition}` })),
+            ),
         offset: ({ partition }, at) =>
           Promise.resolve(at === "latest" ? this.topic[partition].length : this.startOffset),
         read: ({ partition }, offset) => this.read(partition, offset),
-        bury: () => Promise.resolve(),
+        bury: (_, { group }, { offset }) => {
+          if (this.refuses(group, offset)) {
+            return Promise.reject(new TrilogError("message_too_large", "Cannot copy: test"));
+          }
+          this.buried.push(offset);
+          return Promise.resolve();
+        },
       },
     });
   }
 
   private read(partition: number, offset: number): Promise<Part> {
     const records = this.topic[partition];
+    if (offset < records.length) this.reads += 1;
     if (this.unread > 0) {
       this.unread -= 1;
       return Promise.reject(new TrilogError("unavailable", "Cannot read: test"));
@@ -132,7 +168,36 @@ export class WorkWorld {
     };
   }
 
-  run(forMs: number): Promise<boolean> {
-    return this.scheduler.runUntil(this.scheduler.nowMs + forMs);
+  /** The jobs of a group in the first partition. */
+  table(group = "g"): WorkTable {
+    return this.machine.group(group)!.lanes.get("p/1/0")!.table;
   }
+
+  /** Runs until it has an outcome. */
+  async settle<T>(work: Promise<T>): Promise<T> {
+    let isOver = false;
+    work.catch(() => {}).then(() => isOver = true);
+    await this.run(60_000, () => isOver);
+    assert(isOver, "it has an outcome within a minute");
+    return await work;
+  }
+
+  run(forMs: number, isDone?: () => boolean): Promise<boolean> {
+    // What a test has just begun gets an event of its own, or time would pass without it.
+    this.scheduler.after(0, "test", () => {});
+    return this.scheduler.runUntil(this.scheduler.nowMs + forMs, isDone);
+  }
+}
+
+export const resultOf = ({ lane, offset, delivery }: WorkJob, outcome: Outcome): WorkResult => ({
+  lane,
+  offset,
+  delivery,
+  outcome,
+  pauseMs: null,
+});
+
+/** Asks once, and runs until the answer is there. */
+export async function ask(world: WorkWorld, ...request: Parameters<WorkWorld["request"]>) {
+  return (await world.settle(world.leader.work(world.request(...request), "host"))).jobs;
 }

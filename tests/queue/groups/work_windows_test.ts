@@ -1,0 +1,213 @@
+/** What befalls the home of a work group, its topics and its dead letters. */
+
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import { encodeChanges } from "../../../lib/queue/groups/changes.ts";
+import { encodeCommand, type HomeCommand } from "../../../lib/queue/groups/commands.ts";
+import { later } from "../../../lib/queue/groups/work_rules.ts";
+import { UNCHANGED_SETTINGS, type WantedSettings } from "../../../lib/queue/protocol/work.ts";
+import { ask, resultOf, WorkWorld } from "./work_world.ts";
+
+const TAKE = { turn: 1, room: 1_000, maxWaitMs: 1_000 };
+
+function filled(jobs: number, ...settings: ConstructorParameters<typeof WorkWorld>): WorkWorld {
+  const world = new WorkWorld(...settings);
+  for (let at = 0; at < jobs; at += 1) world.produce(0);
+  return world;
+}
+
+function apply(world: WorkWorld, command: HomeCommand, term = world.term) {
+  const context = { index: world.index += 1, term: world.term, timeMs: 0 };
+  return world.machine.apply(encodeCommand(command, term), context);
+}
+
+async function refusal(work: Promise<unknown>): Promise<string> {
+  return (await assertRejects(() => work, TrilogError)).code;
+}
+
+Deno.test("a leader's own sleep ends no lease", async () => {
+  const world = filled(2, { leaseMs: 2_000 });
+  await ask(world, "orphaned", { ...TAKE, room: 1 });
+  world.newLeader();
+  await ask(world, "known", { ...TAKE, room: 1 });
+  world.process.pause();
+  await world.run(60_000);
+  world.process.resume();
+  await world.run(1_000);
+  assertEquals(world.table().count("taken"), 2);
+  await world.run(2_000);
+  assertEquals(world.table().count("waiting"), 2, "their silence counts from then on");
+});
+
+Deno.test("a leader that is cut off renews no lease, and what it decided is void in another term", async () => {
+  const world = filled(1);
+  const [job] = await ask(world, "a", TAKE);
+  world.isCutOff = true;
+  assertEquals(await refusal(ask(world, "a", { held: [job] })), "not_leader");
+  const unknown = resultOf({ ...job, offset: 9 }, "done");
+  assertEquals(await refusal(ask(world, "a", { results: [unknown] })), "not_leader");
+  world.newLeader();
+  const lapse = { kind: "retry", from: 0, to: 1, delivery: job.delivery, untilMs: 0 } as const;
+  const lanes = [{ lane: job.lane, changes: encodeChanges([lapse]) }];
+  assertEquals(apply(world, { kind: "work", lanes }, world.term - 1), false);
+  assertEquals(world.table().count("taken"), 1);
+});
+
+Deno.test("jobs of an answer that never came are put back, and that is no try", async () => {
+  const world = filled(2);
+  const [kept] = await ask(world, "a", TAKE);
+  const again = await ask(world, "a", { ...TAKE, turn: 2, held: [kept] });
+  assertEquals(again.map(({ offset, attempt }) => [offset, attempt]), [[1, 1]]);
+});
+
+Deno.test("what retention has taken is counted as lost, though no message follows", async () => {
+  const world = filled(20, { backoffMs: 100 });
+  const [failed, out] = await ask(world, "a", { ...TAKE, room: 2 });
+  world.startOffset = 20;
+  world.newLeader();
+  const results = [resultOf(failed, "retry")];
+  assertEquals(await ask(world, "a", { ...TAKE, turn: 2, results }), []);
+  assertEquals(world.table().lost, 19);
+  await ask(world, "a", { results: [resultOf(out, "done")] });
+  assertEquals([world.table().first, world.table().count("finished")], [20, 1]);
+});
+
+Deno.test("offsets that a recovery has left out are passed, and are no jobs", async () => {
+  const world = filled(2);
+  world.topic[0][1] = { ...world.topic[0][1], offset: 1_000_000 };
+  const jobs = await ask(world, "a", TAKE);
+  await ask(world, "a", { results: jobs.map((job) => resultOf(job, "done")) });
+  const table = world.table();
+  assertEquals([table.first, table.count("finished"), table.lost], [1_000_001, 2, 0]);
+});
+
+Deno.test("a topic that is made again is begun anew; words about the old one are void", async () => {
+  const world = filled(1);
+  const [old] = await ask(world, "a", TAKE);
+  apply(world, { kind: "forget", groupIds: ["p/1/0"] });
+  await world.run(6_000);
+  const [job] = await ask(world, "b", TAKE);
+  await ask(world, "a", { results: [resultOf(old, "done")] });
+  assertEquals([job.offset, job.attempt, world.table().count("taken")], [0, 1, 1]);
+});
+
+Deno.test("a dead letter whose end is not noted is copied again by the next leader, without workers", async () => {
+  const world = filled(1, { deadLetters: "dead" });
+  const [job] = await ask(world, "a", TAKE);
+  await ask(world, "a", { results: [resultOf(job, "reject")] });
+  world.fault = () => "lost";
+  await world.run(1_000);
+  assertEquals([world.buried, world.table().count("dead")], [[0], 1]);
+  world.fault = () => "none";
+  world.newLeader();
+  await world.run(1_000);
+  assertEquals([world.buried, world.table().count("dead")], [[0, 0], 0]);
+});
+
+Deno.test("a dead job that cannot be copied stays, and holds up no other, of any group", async () => {
+  const world = filled(6, { deadLetters: "dead" });
+  world.refuses = (group, offset) => group === "a" || offset === 1;
+  for (const group of ["a", "g"]) {
+    const jobs = await ask(world, group, { ...TAKE, group });
+    await ask(world, group, { group, results: jobs.map((job) => resultOf(job, "reject")) });
+  }
+  await world.run(20_000);
+  assertEquals(world.buried, [0, 2, 3, 4, 5]);
+  assertEquals(["a", "g"].map((group) => world.table(group).count("dead")), [6, 1]);
+  assert(world.warnings.length <= 10, "each says so every five seconds");
+});
+
+Deno.test("a group is not made with dead letters that cannot be, or under a consumer group's name", async () => {
+  const world = filled(1);
+  const making = (wanted: Partial<WantedSettings>) =>
+    refusal(ask(world, "a", { ...TAKE, settings: { ...UNCHANGED_SETTINGS, ...wanted } }));
+  assertEquals(await making({ deadLetters: "missing" }), "no_such_topic");
+  assertEquals(await making({ deadLetters: "jobs" }), "invalid_argument");
+  world.machine.members.groups.set("g", null!);
+  assertEquals(await making({}), "invalid_argument");
+  assertEquals(world.machine.list(), []);
+});
+
+Deno.test("the worker that came last has set the group; two that come together lose nothing", async () => {
+  const world = new WorkWorld();
+  const call = (worker: string, turn: number, wanted: Partial<WantedSettings>) => {
+    const settings = { ...UNCHANGED_SETTINGS, ...wanted };
+    return world.leader.work(world.request(worker, { turn, room: 1, settings }), "host");
+  };
+  await world.settle(Promise.all([call("a", 1, { retries: 5, ordered: true }), call("b", 1, {})]));
+  await world.settle(call("c", 1, { retries: 7 }));
+  const { index } = world;
+  await world.settle(call("a", 2, { retries: 5, ordered: true }));
+  const { retries, ordered } = world.machine.group("g")!.settings;
+  assertEquals([retries, ordered, world.index], [7, true, index]);
+});
+
+Deno.test("a group is not deleted while a worker has jobs, or waits for some", async () => {
+  const world = filled(1);
+  const [job] = await ask(world, "a", TAKE);
+  assertEquals(await refusal(world.leader.delete("g")), "group_not_empty");
+  const waits = world.leader.work(
+    world.request("a", { ...TAKE, turn: 2, results: [resultOf(job, "done")] }),
+    "host",
+  );
+  await world.run(100);
+  assertEquals(await refusal(world.leader.delete("g")), "group_not_empty");
+  await world.settle(waits);
+  assert(await world.settle(world.leader.delete("g")));
+  assertEquals((await ask(world, "b", TAKE)).length, 1, "one of its name begins at once");
+});
+
+Deno.test("a full table takes no new job and says why, until some are finished", async () => {
+  const world = new WorkWorld();
+  await ask(world, "a", { turn: 1 });
+  const [{ number: lane }] = world.machine.group("g")!.lanes.values();
+  const table = world.table();
+  for (let from = 0; from < 1_000_000; from += 1) {
+    const change = { kind: "defer", from, to: from + 1, delivery: 0 } as const;
+    table.apply({ ...change, untilMs: 1e9 + from % 2 }, { index: 1, timeMs: 0 });
+  }
+  world.topic[0].length = table.next;
+  world.produce(0);
+  assertEquals(await ask(world, "a", { ...TAKE, turn: 2 }), []);
+  assertEquals(world.warnings.map((text) => text.slice(0, 38)), [
+    "no new jobs: it keeps a million ranges",
+  ]);
+  const changes = encodeChanges([{ kind: "finish", from: 0, to: 9, delivery: 0, untilMs: 0 }]);
+  apply(world, { kind: "work", lanes: [{ lane, changes }] });
+  assertEquals((await ask(world, "a", { ...TAKE, turn: 3 })).length, 1);
+});
+
+Deno.test("jobs that are put off share ranges, and are a second late at most", async () => {
+  const world = new WorkWorld();
+  for (let at = 0; at < 500; at += 1) {
+    world.produce(0, null, { "trilog-not-before": String(3_600_000 + at) });
+  }
+  await ask(world, "a", { ...TAKE, maxWaitMs: 5_000 });
+  assertEquals([world.table().count("waiting"), [...world.table().list()].length], [500, 2]);
+  for (const pauseMs of [0, 7, 1_000, 86_400_000]) {
+    const lateMs = later(123, pauseMs) - 123 - pauseMs;
+    assert(lateMs >= 0 && lateMs <= Math.min(1_024, pauseMs / 8), `${pauseMs}: ${lateMs}`);
+  }
+});
+
+Deno.test("jobs of a key that lie together are read once, not for each turn", async () => {
+  const world = new WorkWorld({ ordered: true });
+  for (let at = 0; at < 7; at += 1) world.produce(0, "k");
+  let jobs = await ask(world, "a", TAKE);
+  const { reads } = world;
+  for (let turn = 2; turn <= 7; turn += 1) {
+    jobs = await ask(world, "a", { ...TAKE, turn, results: [resultOf(jobs[0], "done")] });
+    assertEquals(jobs.map(({ offset }) => offset), [turn - 1]);
+  }
+  assertEquals(world.reads - reads, 1);
+});
+
+Deno.test("a message that its producer has put off holds up none of its key, under any leader", async () => {
+  const world = new WorkWorld({ ordered: true });
+  world.produce(0, "k", { "trilog-not-before": "3600000" });
+  for (const _ of [1, 2]) world.produce(0, "k");
+  const [job] = await ask(world, "a", TAKE);
+  world.newLeader();
+  const [next] = await ask(world, "a", { ...TAKE, turn: 2, results: [resultOf(job, "done")] });
+  assertEquals([job.offset, next?.offset], [1, 2]);
+});
