@@ -16,7 +16,9 @@ import {
   deleteWork,
   describeWork,
   oldestAtMs,
+  resetWorkTo,
   resolveDead,
+  saveWork,
   workGroups,
 } from "../lib/queue/client/work_groups.ts";
 import {
@@ -24,13 +26,14 @@ import {
   describeGroupMethod,
   type GroupDescription,
   listGroupsMethod,
+  noSuchWork,
 } from "../lib/queue/protocol/mod.ts";
 import { shownGroupName, storedGroupName } from "../lib/queue/protocol/group_names.ts";
 import { lossText } from "../lib/tools/operations/lost_messages.ts";
 import { parsePosition } from "../lib/tools/operations/log_position.ts";
 import { newRequestId } from "../lib/tools/operations/managers_client.ts";
 import { withClient } from "../lib/tools/operations/queue_client.ts";
-import { workLines } from "./work/description.ts";
+import { deadLines, workLines } from "./work/description.ts";
 
 const groupName = { group: { help: "the consumer group", completion: "group" } } as const;
 const right = (title: string) => ({ title, align: "right" }) as const;
@@ -145,7 +148,10 @@ const reset = defineCommand({
     const to = targetOf(flags);
     return withClient(flags, async (client) => {
       const { topic, partition = null } = flags;
-      const partitions = await resetGroup(client, storedName(group), topic, to, { partition });
+      const work = await describeWork(client, group);
+      const partitions = work === null
+        ? await resetGroup(client, storedName(group), topic, to, { partition })
+        : await resetWorkTo(client, work, topic, to, partition);
       if (json) {
         await terminal.print(JSON.stringify({ group, topic: flags.topic, partitions }));
         return 0;
@@ -163,7 +169,7 @@ const reset = defineCommand({
 const remove = defineCommand({
   name: "delete",
   summary: "delete a group and how far it has come in all partitions",
-  details: "Refused while a consumer group has members. A group of that name that is made later\n" +
+  details: "Refused while it has members or workers. A group of that name that is made later\n" +
     "begins like any new one.",
   examples: ["trilog group delete billing", "trilog group delete billing --json"],
   positionals: groupName,
@@ -181,11 +187,15 @@ const remove = defineCommand({
 
 const dead = defineCommand({
   name: "dead",
-  summary: "have the dead jobs of a work group tried again, or finish them",
+  summary: "list the dead jobs of a work group, have them tried again, or finish them",
   details:
     "Jobs are dead after their last retry, or when a worker gave them up. Where the group has\n" +
     "a topic for dead letters, their copies are there, and they are finished by themselves.",
-  examples: ["trilog group dead mail --revive", "trilog group dead mail --drop"],
+  examples: [
+    "trilog group dead mail",
+    "trilog group dead mail --revive",
+    "trilog group dead mail --drop",
+  ],
   positionals: groupName,
   flags: {
     revive: { type: "boolean", help: "they wait again, with all their retries" },
@@ -193,15 +203,18 @@ const dead = defineCommand({
     ...queueFlags,
   },
   run: ({ flags, args: { group }, json, terminal }) => {
-    if (flags.revive === flags.drop) {
+    if (flags.revive && flags.drop) {
       throw new TrilogError("usage", "Cannot resolve dead jobs: give either --revive or --drop");
     }
     return withClient(flags, async (client) => {
-      const jobs = await resolveDead(client, group, flags.revive ? "revive" : "drop");
-      if (jobs === null) {
-        const message = `Cannot find work group ${group}: there is none of that name`;
-        throw new TrilogError("no_such_group", message);
+      if (!flags.revive && !flags.drop) {
+        const work = await saveWork(client, group);
+        if (work === null) throw noSuchWork(group);
+        for (const line of deadLines(work, json)) await terminal.print(line);
+        return 0;
       }
+      const jobs = await resolveDead(client, group, flags.revive ? "revive" : "drop");
+      if (jobs === null) throw noSuchWork(group);
       const done = flags.revive ? "waiting again" : "finished";
       await terminal.print(
         json ? JSON.stringify({ group, jobs }) : `${counted(jobs, "job")} ${done}`,

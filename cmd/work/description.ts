@@ -1,6 +1,7 @@
 /** What `trilog group` shows of work groups. */
 
-import type { DescribedWork } from "../../lib/queue/client/work_groups.ts";
+import type { DescribedWork, SavedWork } from "../../lib/queue/client/work_groups.ts";
+import { FULL_TABLE } from "../../lib/queue/protocol/mod.ts";
 import { tableLines } from "../../lib/tools/cli/table.ts";
 import { counted, groupedNumber, roundedDuration } from "../../lib/tools/cli/units.ts";
 
@@ -33,10 +34,30 @@ export function workLines(
   return [
     `work group ${group}: ${state}`,
     rules,
+    ...lanes.filter(({ isFull }) => isFull).map(({ topic, partition }) =>
+      `no new jobs of ${topic}/${partition}: ${FULL_TABLE}`
+    ),
     ...workers.length > 0 ? ["", ...workerLines(workers)] : [],
     "",
     ...laneLines(lanes),
   ];
+}
+
+/** A line for neighbours that died together; `to` is the offset behind them. */
+export function deadLines({ lanes }: SavedWork, json: boolean): string[] {
+  const dead = lanes.flatMap(({ topic, partition, first, jobs }) => {
+    let to = first;
+    return jobs.flatMap(({ count, state, tries, stampMs }) => {
+      to += count;
+      if (state !== "dead") return [];
+      return [{ topic, partition, from: to - count, to, tries, died: new Date(stampMs).toJSON() }];
+    });
+  });
+  if (json) return dead.map((jobs) => JSON.stringify(jobs));
+  return tableLines(
+    ["TOPIC", right("PARTITION"), right("OFFSET"), right("JOBS"), right("TRIES"), "DIED"],
+    dead.map((one) => [one.topic, one.partition, one.from, one.to - one.from, one.tries, one.died]),
+  );
 }
 
 function workerLines(workers: DescribedWork["workers"]): string[] {

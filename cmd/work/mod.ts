@@ -8,8 +8,6 @@ import type { FlagValues } from "../../lib/tools/cli/flags.ts";
 import { printError } from "../../lib/tools/cli/terminal.ts";
 import { counted, parseDuration } from "../../lib/tools/cli/units.ts";
 import type { Client } from "../../lib/queue/client/client.ts";
-import type { Job } from "../../lib/queue/client/job.ts";
-import type { Worker } from "../../lib/queue/client/worker.ts";
 import type { WorkOptions } from "../../lib/queue/client/work_options.ts";
 import { withClient } from "../../lib/tools/operations/queue_client.ts";
 import { type Fate, handle, type Handling } from "./handling.ts";
@@ -32,7 +30,7 @@ const flags = {
   },
   deadLetters: {
     type: "name",
-    help: "topic that gets copies of jobs that are given up",
+    help: "existing topic that gets copies of jobs that are given up",
     completion: "topic",
   },
   rejectStatus: { type: "integer", min: 1, max: 255, help: "exit status that gives a job up" },
@@ -76,6 +74,7 @@ export const command = defineCommand({
         command: words,
         rejectStatus: flags.rejectStatus ?? null,
         lines: flags.batch > 1,
+        remark: (text: string) => printError(terminal, text),
       };
       const counts = await workAll(client, topic, options, flags, handling, signal);
       if (json) await terminal.print(JSON.stringify(counts));
@@ -86,7 +85,7 @@ export const command = defineCommand({
 });
 
 function workOptions(flags: WorkFlags): WorkOptions {
-  const { group, retries, backoff, deadLetters, lease, ordered, parallel, batch } = flags;
+  const { group, retries, backoff, deadLetters, lease, ordered, parallel, batch, max } = flags;
   const [first, longest] = backoff === undefined ? [] : backoffOf(backoff);
   const given = {
     retries,
@@ -99,7 +98,8 @@ function workOptions(flags: WorkFlags): WorkOptions {
   const named = Object.fromEntries(
     Object.entries(given).filter(([, value]) => value !== undefined),
   );
-  return { group, name: "trilog-work", prefetch: Math.max(parallel * batch * 2, 16), ...named };
+  const prefetch = Math.min(Math.max(parallel * batch * 2, 16), max ?? Infinity);
+  return { group, name: "trilog-work", prefetch, ...named };
 }
 
 function backoffOf(text: string): [first: number, longest: number] {
@@ -121,7 +121,7 @@ async function workAll(
   handling: Handling,
   signal: AbortSignal,
 ): Promise<Counts> {
-  const counts: Counts = { done: 0, retried: 0, "put back": 0, "given up": 0 };
+  const counts: Counts = { done: 0, failed: 0, "put back": 0, "given up": 0 };
   const worker = client.work(topic, options);
   signal.addEventListener("abort", () => void worker.stop(), { once: true });
   let begun = 0;
@@ -135,7 +135,11 @@ async function workAll(
   };
   const work = async () => {
     while (begun < max && failure === null) {
-      const jobs = await nextJobs(worker, Math.min(batch, max - begun), () => begun += 1);
+      // They count before they are here: else each of the parallel commands would wait for the last one.
+      const most = Math.min(batch, max - begun);
+      begun += most;
+      const jobs = await worker.nextBatch(most);
+      begun -= most - jobs.length;
       if (jobs.length === 0) return;
       underWay += 1;
       const fate = await handle(jobs, handling).finally(() => underWay -= 1);
@@ -156,21 +160,6 @@ async function workAll(
   }
   if (failure !== null) throw failure;
   return counts;
-}
-
-/** Waits for one job, and takes what else is there at once. */
-async function nextJobs(worker: Worker, most: number, onTaken: () => void): Promise<Job[]> {
-  const first = await worker.next();
-  if (first === null) return [];
-  onTaken();
-  const jobs = [first];
-  while (jobs.length < most) {
-    const job = worker.ready();
-    if (job === null) break;
-    onTaken();
-    jobs.push(job);
-  }
-  return jobs;
 }
 
 function summaryOf(counts: Counts): string {

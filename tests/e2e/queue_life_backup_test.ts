@@ -131,11 +131,11 @@ Deno.test("settings of topics and work groups come back; a cluster of a lower le
     const source = await started(harness);
     await source.done(["topic", "create", "jobs", "--auto-create", "off"]);
     await source.done(["produce", "jobs"], text(["a", "fails", "c"]));
-    const work = (cluster: QueueCluster, script: string) => {
-      const flags = ["--bootstrap", cluster.bootstrap, "--group", "mail", "--idle", "1s"];
+    const work = (cluster: QueueCluster, jobs: number, script: string) => {
+      const flags = ["--bootstrap", cluster.bootstrap, "--group", "mail", "--max", String(jobs)];
       return harness.run(["work", "jobs", ...flags, "--retries", "0", "--", "sh", "-c", script]);
     };
-    assertEquals((await work(source, 'read -r job; test "$job" != fails')).code, 0);
+    assertEquals((await work(source, 3, 'read -r job; test "$job" != fails')).code, 0);
     await source.done(["produce", "jobs"], text(["later"]));
     const file = join(harness.temporaryDirectory(), "work.backup");
     await source.done(["cluster", "backup", file, "--with-data"]);
@@ -152,7 +152,7 @@ Deno.test("settings of topics and work groups come back; a cluster of a lower le
     const { lanes: [lane] } = await described(copy);
     assertEquals([lane.finished, lane.dead, lane.open], [2, 1, 1]);
     assertEquals(await described(copy), await described(source));
-    assertStringIncludes((await work(copy, "cat")).stdout, "later");
+    assertStringIncludes((await work(copy, 1, "cat")).stdout, "later");
 
     const low = await started(harness, ["--max-level", "1"], ["--max-level", "1"]);
     const refused = await low.run(["cluster", "restore", file]);

@@ -1,6 +1,6 @@
 /** Work groups: a command for each message, shared by workers that are killed like everything else. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { eventually, type Harness, withHarness } from "./harness.ts";
 import { numberedLines, QueueCluster } from "./queue_cluster.ts";
@@ -53,11 +53,12 @@ Deno.test("every job is done while workers, brokers and managers are killed (-9)
     assertEquals([...new Set(lines())].sort(), [...wanted].sort());
     // Only what was in the hands of those that were killed may come twice.
     assert(lines().length < 500, `${lines().length} commands for 400 jobs`);
-    const described = JSON.parse(await cluster.done(["group", "describe", "g", "--json"]));
-    assertEquals(
-      described.lanes.map(({ open, dead }: { open: number; dead: number }) => open + dead),
-      [0, 0],
-    );
+    // A command has written its line before its worker says so, and that may have been killed.
+    await eventually("all jobs to be finished", async () => {
+      const { lanes } = JSON.parse(await cluster.done(["group", "describe", "g", "--json"]));
+      const left = lanes.map(({ open, dead }: { open: number; dead: number }) => open + dead);
+      return left.join() === "0,0" || null;
+    });
   });
 });
 
@@ -85,8 +86,10 @@ Deno.test("a job that fails is tried again, then its copy is among the dead lett
       "--group",
       "g",
       ...rules,
-      "--idle",
-      "3s",
+      "--max",
+      "6",
+      "--parallel",
+      "4",
       "--json",
       "--bootstrap",
       cluster.bootstrap,
@@ -94,21 +97,25 @@ Deno.test("a job that fails is tried again, then its copy is among the dead lett
       ...command(verdict),
     ]);
     assertEquals(summary.code, 0, summary.stderr);
-    assertEquals(JSON.parse(summary.stdout), { done: 2, retried: 3, "put back": 0, "given up": 1 });
+    assertEquals(JSON.parse(summary.stdout), { done: 2, failed: 3, "put back": 0, "given up": 1 });
+    assertStringIncludes(summary.stderr, "t/0 offset 1: attempt 3 ended with status 1");
     assertEquals(lines().sort(), ["busy", "good"]);
     const dead = await eventually("both copies", async () => {
       const copies = (await cluster.done(["consume", "dead", "--json"])).split("\n").slice(0, -1);
       return copies.length === 2 ? copies.map((line) => JSON.parse(line)) : null;
     });
     assertEquals(dead.map(({ value }) => value).sort(), ["bad", "hopeless"]);
-    assertEquals(
-      JSON.parse(await cluster.done(["group", "describe", "g", "--json"])).lanes[0].dead,
-      0,
-    );
+    const lane = async () =>
+      JSON.parse(await cluster.done(["group", "describe", "g", "--json"])).lanes[0];
+    await eventually("no dead job to be left", async () => (await lane()).dead === 0 || null);
     const refused = await cluster.run(["consume", "t", "--group", "g"]);
     assert(refused.code !== 0 && refused.stderr.includes("trilog work"), refused.stderr);
     // It has left no consumer group of that name.
     assertEquals((await cluster.done(["group", "list"])).match(/^g /gm)?.length, 1);
+    await cluster.done(["group", "reset", "g", "--topic", "t", "--to", "2"]);
+    const once = ["t", "--group", "g", "--max", "1", "--parallel", "4", "--", "cat"];
+    const { stdout } = await harness.run(["work", "--bootstrap", cluster.bootstrap, ...once]);
+    assertEquals([stdout.trim(), (await lane()).open], ["busy", 1]);
   });
 });
 
@@ -119,22 +126,32 @@ Deno.test("over HTTP a job is taken, renewed and finished; one that is not comes
     await cluster.done(["topic", "create", "t"]);
     await cluster.done(["produce", "t"], "one\ntwo\n");
     const ask = async (act: string, fields: object) => {
-      const body = JSON.stringify({ topic: "t", group: "g", ...fields });
+      const body = JSON.stringify(fields);
       const headers = { "content-type": "application/json" };
-      const url = `http://${cluster.managers[0].http}/jobs/${act}`;
+      const url = `http://${cluster.managers[0].http}/topics/t/groups/g/${act}`;
       const answer = await fetch(url, { method: "POST", headers, body });
       return await answer.json();
     };
-    const jobs = await eventually("both jobs", async () => {
-      const { jobs = [] } = await ask("take", { max: 2, wait_seconds: 2 });
-      return jobs.length === 2 ? jobs : null;
-    });
+    const take = (max: number) =>
+      eventually("jobs", async () => {
+        const { jobs = [] } = await ask("take", { max, wait_seconds: 2 });
+        return jobs.length > 0 ? jobs : null;
+      });
+    const jobs = await take(2);
     assertEquals(jobs.map(({ message }: { message: string }) => message), ["one", "two"]);
     assertEquals((await ask("renew", { job: jobs[0].job })).status, "success");
     assertEquals((await ask("done", { job: jobs[0].job })).status, "success");
     assertEquals((await ask("retry", { job: jobs[1].job, pause_seconds: 0 })).status, "success");
     assertEquals((await ask("renew", { job: jobs[1].job })).code, "fenced");
-    const [again] = (await ask("take", { wait_seconds: 3 })).jobs;
+    await eventually("metrics of the job that is open", async () => {
+      const text = await (await fetch(`http://${cluster.managers[0].http}/metrics`)).text();
+      const isShown = /^trilog_work_open_jobs\{.*group="g".*\} 1$/m.test(text);
+      return isShown && text.includes("trilog_work_oldest_seconds{") || null;
+    });
+    const [again] = await take(1);
     assertEquals([again.message, again.attempt], ["two", 2]);
+    await ask("reject", { job: again.job });
+    const { from, to, tries } = JSON.parse(await cluster.done(["group", "dead", "g", "--json"]));
+    assertEquals([from, to, tries], [1, 2, 2]);
   });
 });

@@ -125,17 +125,29 @@ export async function resetGroup(
   to: ResetTarget,
   { partition: only = null, managers = client.managers }: ResetOptions = {},
 ): Promise<{ readonly partition: number; readonly offset: number }[]> {
+  const present = () => committedIn(client, group, topic, managers);
+  const targets = await resetTargets(client, topic, only, to, present);
+  await setPositions(client, group, topic, targets, managers);
+  return targets;
+}
+
+/** The offsets that a reset means, in all partitions or the `only` one. `where`: the group is now. */
+export async function resetTargets(
+  client: Client,
+  topic: string,
+  only: number | null,
+  to: ResetTarget,
+  where: () => Promise<ReadonlyMap<number, number>>,
+): Promise<{ readonly partition: number; readonly offset: number }[]> {
   await client.refresh();
   if (only !== null) await client.route(topic, only);
   const { partitions } = await client.topic(topic);
   const chosen = partitions.filter(({ partition }) => only === null || partition === only);
-  const present = to.kind === "moved" ? await committedIn(client, group, topic, managers) : null;
-  const targets = await Promise.all(chosen.map(async ({ partition }) => ({
+  const present = to.kind === "moved" ? await where() : null;
+  return await Promise.all(chosen.map(async ({ partition }) => ({
     partition,
     offset: await targetOffset(client, topic, partition, to, present?.get(partition) ?? 0),
   })));
-  await setPositions(client, group, topic, targets, managers);
-  return targets;
 }
 
 /** What a group has committed in a topic, by partition. */

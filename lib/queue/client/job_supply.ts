@@ -29,14 +29,22 @@ interface Said extends WorkResult {
 }
 
 interface Taker {
-  readonly resolve: (job: WorkJob | null) => void;
+  readonly most: number;
+  readonly resolve: (jobs: readonly WorkJob[]) => void;
   readonly reject: (reason: unknown) => void;
+}
+
+interface Fetched {
+  readonly job: WorkJob;
+  readonly sinceMs: number;
 }
 
 /** Jobs of all partitions, from the first message on. */
 const EVERYWHERE = { places: null, fromEnd: false } as const;
 /** How long the leader may hold back a request for jobs. */
 const LONG_WAIT_MS = 10_000;
+/** Less for the first one, whose answer tells that the group is there. */
+const FIRST_WAIT_MS = 3_000;
 /** Time for a request beyond that, through a change of leader. */
 const PATIENCE_MS = 15_000;
 /** A worker that leaves waits no longer for an answer. */
@@ -45,6 +53,8 @@ const ROOM_BYTES = 1024 * 1024;
 const MOST_RESULTS = 5_000;
 /** Jobs that were fetched so long ago and not begun were too many. */
 const LONG_IN_HAND_MS = 200;
+/** After so long they go back: other workers may be idle. No lease is shorter. */
+const TOO_LONG_IN_HAND_MS = 1_000;
 
 export class JobSupply {
   private readonly id: string;
@@ -52,8 +62,8 @@ export class JobSupply {
   private readonly prefetch: number;
   private readonly clock: Clock;
   /** Fetched and not handed out. */
-  private fetched: WorkJob[] = [];
-  /** All that are in this worker's hands, by lane and offset. */
+  private fetched: Fetched[] = [];
+  /** All that are in this worker's hands, by delivery. */
   private readonly held = new Map<string, WorkJob>();
   private takers: Taker[] = [];
   private said: Said[] = [];
@@ -62,14 +72,15 @@ export class JobSupply {
   private isUnsure = false;
   private saying = false;
   /**
-   * Jobs to fetch at a time: twice as many after each time that callers had to wait, half as many
-   * when they lie here for long, since no other worker can have them meanwhile.
+   * Jobs to fetch at a time: twice as many where the last ones were used up quickly, else half as many,
+   * since no other worker can have them meanwhile. With 1 none is fetched ahead.
    */
   private window = 1;
   private fetchedMs = 0;
   /** The last fetch got as many as it had asked for. */
   private hadMore = false;
-  private stopping: Promise<void> | null = null;
+  private isStopped = false;
+  private leaving: Promise<unknown> | null = null;
   private failure: unknown = null;
   private looks: Timer | null = null;
   /** When the leader was last told of all jobs that are here. */
@@ -104,36 +115,28 @@ export class JobSupply {
     labelOption("name", options.name ?? "");
   }
 
-  async next(): Promise<Job | null> {
-    this.start();
-    const job = await this.take();
-    return job === null ? null : this.handedOut(job);
-  }
-
-  /** A job that is here already; null where the next one is still to be fetched. */
-  ready(): Job | null {
-    const job = this.stopping === null ? this.fetched.shift() : undefined;
-    return job === undefined ? null : this.handedOut(job);
-  }
-
-  private handedOut(job: WorkJob): Job {
-    return new Job(job, (outcome, pauseMs) => this.say(job, outcome, pauseMs));
+  /** At least one job, and no more than `most`; none when the worker was stopped. */
+  async next(most: number): Promise<Job[]> {
+    const jobs = await this.take(most);
+    return jobs.map((job) => new Job(job, (outcome, pauseMs) => this.say(job, outcome, pauseMs)));
   }
 
   /** Hands out nothing more, says what is to be said, and gives back what was not begun. */
-  stop(): Promise<void> {
-    return this.stopping ??= this.end();
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    for (const { resolve } of this.takers.splice(0)) resolve([]);
+    for (const { job } of this.fetched.splice(0)) this.giveBack(job);
+    await this.flushed();
+    await this.leave();
   }
 
-  private async end(): Promise<void> {
-    for (const { resolve } of this.takers.splice(0)) resolve(null);
-    const back = this.fetched.splice(0);
-    const words = back.map((job) => this.say(job, "release", 0));
-    await Promise.allSettled([...words, ...this.said.map(() => this.flushed())]);
+  /** Not before the last word: jobs that were begun keep their leases. */
+  private async leave(): Promise<void> {
+    if (this.held.size > 0) return;
     this.looks?.cancel();
     // Else the group would count it until its lease is over.
-    const leaving = { turn: 0, room: 0, results: [], maxWaitMs: 0 };
-    if (this.isConnected) await this.ask(leaving, [], [], LEAVING_MS);
+    const nothing = { turn: 0, room: 0, results: [], maxWaitMs: 0 };
+    if (this.isConnected) await (this.leaving ??= this.ask(nothing, [], [], LEAVING_MS));
   }
 
   /** Resolves when nothing is left to say, or no leader was found. */
@@ -144,32 +147,46 @@ export class JobSupply {
     }
   }
 
-  private start(): void {
-    this.looks ??= every(this.clock, 100, () => this.look());
-  }
-
-  private take(): Promise<WorkJob | null> {
+  private take(most: number): Promise<readonly WorkJob[]> {
     if (this.failure !== null) return Promise.reject(this.failure);
-    if (this.stopping !== null) return Promise.resolve(null);
-    const job = this.fetched.shift();
-    if (job === undefined && this.hadMore) {
+    if (this.isStopped) return Promise.resolve([]);
+    this.looks ??= every(this.clock, 100, () => this.look());
+    const nowMs = this.clock.monotonicMs();
+    this.returnUnused(nowMs);
+    const jobs = this.fetched.splice(0, most).map(({ job }) => job);
+    if (nowMs - this.fetchedMs > LONG_IN_HAND_MS) {
+      this.window = Math.max(1, Math.floor(this.window / 2));
+      this.fetchedMs = nowMs;
+      this.hadMore = false;
+    } else if (jobs.length === 0 && this.hadMore) {
       this.window = Math.min(this.prefetch, this.window * 2);
       this.hadMore = false;
-    } else if (job !== undefined && this.clock.monotonicMs() - this.fetchedMs > LONG_IN_HAND_MS) {
-      this.window = Math.max(1, Math.floor(this.window / 2));
-      this.fetchedMs = this.clock.monotonicMs();
     }
-    const taken = job !== undefined
-      ? Promise.resolve(job)
-      : new Promise<WorkJob | null>((resolve, reject) => this.takers.push({ resolve, reject }));
+    const taken = jobs.length > 0
+      ? Promise.resolve(jobs)
+      : new Promise<readonly WorkJob[]>((resolve, reject) =>
+        this.takers.push({ most, resolve, reject })
+      );
     this.fetchMore();
     return taken;
   }
 
+  private returnUnused(nowMs: number): void {
+    while (nowMs - (this.fetched[0]?.sinceMs ?? nowMs) >= TOO_LONG_IN_HAND_MS) {
+      this.giveBack(this.fetched.shift()!.job);
+      this.window = 1;
+    }
+  }
+
+  private giveBack(job: WorkJob): void {
+    this.say(job, "release", 0).catch(() => {});
+  }
+
   private fetchMore(): void {
-    if (this.taking || this.stopping !== null || this.failure !== null) return;
+    if (this.taking || this.isStopped || this.failure !== null) return;
     // While half of them are left, the next ones come.
-    if (this.takers.length === 0 && this.fetched.length * 2 >= this.window) return;
+    const isLow = this.window > 1 && this.fetched.length * 2 < this.window;
+    if (this.takers.length === 0 && !isLow) return;
     this.taking = true;
     void this.fetch().finally(() => {
       this.taking = false;
@@ -178,22 +195,28 @@ export class JobSupply {
   }
 
   private async fetch(): Promise<void> {
-    this.turn += 1;
-    const room = Math.min(this.prefetch, Math.max(this.window, this.takers.length));
+    // The first turn brings the settings: it is repeated until it is answered.
+    this.turn = this.isConnected ? this.turn + 1 : 1;
+    const wanted = this.takers.reduce((sum, { most }) => sum + most, 0);
+    const room = Math.min(this.prefetch, Math.max(this.window, wanted));
     // Words about jobs go by themselves: this answer may be held back, and callers wait for theirs.
-    const request = { turn: this.turn, room, results: [], maxWaitMs: LONG_WAIT_MS };
+    const maxWaitMs = this.isConnected ? LONG_WAIT_MS : FIRST_WAIT_MS;
+    const request = { turn: this.turn, room, results: [], maxWaitMs };
     const answer = await this.ask(request, [], this.isUnsure ? this.deliveries() : null);
     // Jobs may have left for this worker in an answer that never came.
     this.isUnsure = answer === null;
     if (answer === null) return;
-    this.fetchedMs = this.clock.monotonicMs();
+    const sinceMs = this.fetchedMs = this.clock.monotonicMs();
     this.hadMore = answer.jobs.length >= room;
-    for (const job of answer.jobs) {
-      this.held.set(keyOf(job), job);
-      const taker = this.takers.shift();
-      if (taker !== undefined) taker.resolve(job);
-      else if (this.stopping === null) this.fetched.push(job);
-      else void this.say(job, "release", 0).catch(() => {});
+    const jobs = [...answer.jobs];
+    for (const job of jobs) this.held.set(keyOf(job), job);
+    while (jobs.length > 0 && this.takers.length > 0) {
+      const { most, resolve } = this.takers.shift()!;
+      resolve(jobs.splice(0, most));
+    }
+    for (const job of jobs) {
+      if (this.isStopped) this.giveBack(job);
+      else this.fetched.push({ job, sinceMs });
     }
   }
 
@@ -213,6 +236,7 @@ export class JobSupply {
       void this.sayAll().finally(() => {
         this.saying = false;
         if (this.said.length > 0) this.saySoon();
+        else if (this.isStopped) void this.leave();
       });
     });
   }
@@ -268,13 +292,16 @@ export class JobSupply {
     const isNew = error.code === "no_such_topic" && error.message.includes(HOMES_TOPIC);
     const passes = isNew || error.retryable || error.code === "outcome_unknown" ||
       error.code === "unavailable";
-    if (passes && this.stopping === null) {
+    if (passes && !this.isStopped) {
       this.said.unshift(...results);
       if (isNew) await this.openHomes();
       await new Promise<void>((resolve) => this.clock.after(100, resolve));
       return null;
     }
-    for (const { reject } of results) reject(error);
+    for (const said of results) {
+      this.held.delete(keyOf(said));
+      said.reject(error);
+    }
     if (!passes) this.fail(error);
     return null;
   }
@@ -290,6 +317,7 @@ export class JobSupply {
   /** Nobody gets a job any more. */
   private fail(reason: unknown): void {
     this.failure = reason;
+    this.looks?.cancel();
     for (const { reject } of this.takers.splice(0)) reject(reason);
   }
 
@@ -299,6 +327,7 @@ export class JobSupply {
    */
   private look(): void {
     const nowMs = this.clock.monotonicMs();
+    this.returnUnused(nowMs);
     if (this.held.size === 0 || nowMs - this.statedMs < this.leaseMs / 3) return;
     void this.ask({ turn: 0, room: 0, results: [], maxWaitMs: 0 }, [], this.deliveries());
   }
@@ -312,8 +341,8 @@ export class JobSupply {
   }
 }
 
-function keyOf({ lane, offset }: Pick<Delivery, "lane" | "offset">): string {
-  return `${lane}/${offset}`;
+function keyOf({ lane, offset, delivery }: Delivery): string {
+  return `${lane}/${offset}/${delivery}`;
 }
 
 function given<T>(value: T | undefined, check: (value: T) => T): T | null {

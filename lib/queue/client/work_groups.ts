@@ -26,6 +26,7 @@ import {
 import { recordsOf } from "../batch/batch_reader.ts";
 import type { PartitionRequest } from "./access.ts";
 import type { Client } from "./client.ts";
+import { type ResetTarget, resetTargets } from "./group_offsets.ts";
 import { homeOf } from "./homes.ts";
 
 const REQUEST_MS = 5_000;
@@ -82,7 +83,7 @@ export async function describeWork(client: Reach, group: string): Promise<Descri
 /** When the oldest message was sent that a group has not done, since 1970; null: none is open. */
 export async function oldestAtMs(client: Reach, { lanes }: DescribedWork): Promise<number | null> {
   const open = lanes.filter((lane) => lane.open > 0);
-  const times = await Promise.all(open.map(async ({ topic, partition, first }) => {
+  const times = await Promise.all(open.map(async ({ topic, partition, oldestOpen: first }) => {
     const some = { offset: first, maxBytes: 1, minBytes: 1, maxWaitMs: 0 };
     const request = { ...some, isolation: "committed" } as const;
     const bounds = { deadlineMs: REQUEST_MS };
@@ -125,6 +126,27 @@ export async function resetWork(
   places: RequestOf<typeof resetWorkMethod>["places"],
 ): Promise<void> {
   await ask(client, homeOf(group), resetWorkMethod, { group, places });
+}
+
+/** As `resetGroup`: all before the new offset counts as finished, and nothing behind it. */
+export async function resetWorkTo(
+  client: Client,
+  { group, lanes }: DescribedWork,
+  topic: string,
+  to: ResetTarget,
+  only: number | null,
+): Promise<{ readonly partition: number; readonly offset: number }[]> {
+  const own = lanes.filter((lane) => lane.topic === topic);
+  const present = new Map(own.map(({ partition, first }) => [partition, first]));
+  const targets = await resetTargets(client, topic, only, to, () => Promise.resolve(present));
+  const { partitions } = await client.topic(topic);
+  const places = targets.map((one) => ({
+    ...one,
+    topic,
+    groupId: partitions[one.partition].groupId,
+  }));
+  await resetWork(client, group, places);
+  return targets;
 }
 
 /** A work group, as a backup keeps it. */

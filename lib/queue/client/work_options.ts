@@ -3,7 +3,7 @@
 import type { PartitionRequests } from "./access.ts";
 import type { Managers } from "./managers.ts";
 
-/** Options of a worker. What is left out stays as the group has it. */
+/** Options of a worker. Its start sets them for the whole group; what is left out stays as it is. */
 export interface WorkOptions {
   /** Name of the group: its workers share the jobs. */
   readonly group: string;

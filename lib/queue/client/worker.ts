@@ -5,6 +5,7 @@
 
 import type { Job } from "./job.ts";
 import { JobSupply } from "./job_supply.ts";
+import { wholeOption } from "./options.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
 
 /**
@@ -24,18 +25,19 @@ export class Worker implements AsyncIterable<Job> {
    * finished, by as many callers as there is work to be done at the same time. Rejects when the
    * worker cannot go on.
    */
-  next(): Promise<Job | null> {
-    return this.supply.next();
+  async next(): Promise<Job | null> {
+    const [job = null] = await this.supply.next(1);
+    return job;
+  }
+
+  /** The same for up to `most` jobs: it waits for one only. None when the worker was stopped. */
+  async nextBatch(most: number): Promise<Job[]> {
+    return await this.supply.next(wholeOption("most", most, 1));
   }
 
   /** Whether the group has answered: the first worker of a cluster waits until its home is made. */
   get isConnected(): boolean {
     return this.supply.isConnected;
-  }
-
-  /** A job that is here already; null where the next one is still to be fetched. */
-  ready(): Job | null {
-    return this.supply.ready();
   }
 
   /** Job by job: each is done when the next one is asked for. To leave the loop stops the worker. */
@@ -55,7 +57,10 @@ export class Worker implements AsyncIterable<Job> {
     }
   }
 
-  /** Hands out nothing more, says what is to be said, and gives back what was not begun. */
+  /**
+   * Hands out nothing more, says what is to be said, and gives back what was not begun. Jobs that were
+   * begun stay this worker's until it says what became of them.
+   */
   stop(): Promise<void> {
     return this.supply.stop();
   }

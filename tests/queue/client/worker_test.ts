@@ -1,0 +1,73 @@
+/** Workers of the client library, at a home on virtual time. */
+
+import { assert, assertEquals } from "@std/assert";
+import { Worker } from "../../../lib/queue/client/worker.ts";
+import type { WorkAccess, WorkOptions } from "../../../lib/queue/client/work_options.ts";
+import type { WorkRequest } from "../../../lib/queue/protocol/work.ts";
+import { WorkWorld } from "../groups/work_world.ts";
+
+function hire(world: WorkWorld, name: string, options: Partial<WorkOptions> = {}): Worker {
+  const access = {
+    clock: world.clock,
+    newRequestId: () => name,
+    partitionRequest: (_topic: string, _home: number, _method: unknown, request: WorkRequest) =>
+      world.leader.work(request, "host"),
+  } as unknown as WorkAccess;
+  return new Worker(access, ["jobs"], { group: "g", ...options });
+}
+
+function filled(jobs: number): WorkWorld {
+  const world = new WorkWorld();
+  for (let at = 0; at < jobs; at += 1) world.produce(0);
+  return world;
+}
+
+Deno.test("a worker that was stopped keeps the lease of the job that it has begun, then it is gone", async () => {
+  const world = filled(1);
+  const worker = hire(world, "a", { leaseMs: 1_000 });
+  const job = await world.settle(worker.next());
+  await world.settle(worker.stop());
+  await world.run(20_000);
+  assertEquals(world.table().count("taken"), 1);
+  await world.settle(job!.done());
+  await world.run(100);
+  assertEquals([world.table().first, world.leader.workersOf("g")], [1, []]);
+});
+
+Deno.test("a worker whose jobs take long fetches none ahead", async () => {
+  const world = filled(9);
+  const worker = hire(world, "a");
+  for (let at = 0; at < 5; at += 1) {
+    const job = await world.settle(worker.next());
+    await world.run(500);
+    assertEquals(world.table().count("taken"), 1);
+    await world.settle(job!.done());
+  }
+});
+
+Deno.test("jobs that were fetched ahead go to others when one takes long, and that is no try", async () => {
+  const world = filled(100);
+  const worker = hire(world, "a");
+  for (let at = 0; at < 20; at += 1) void (await world.settle(worker.next()))!.done();
+  await world.settle(worker.next());
+  await world.run(100);
+  assert(world.table().count("taken") > 1);
+  await world.run(2_000);
+  assertEquals(world.table().count("taken"), 1);
+  const other = hire(world, "b");
+  let job = await world.settle(other.next());
+  // New ones may come first, while the home reads the others again.
+  if (job?.offset !== 21) job = await world.settle(other.next());
+  assertEquals([job?.offset, job?.attempt], [21, 1]);
+});
+
+Deno.test("a batch is full from the first on, however long it takes", async () => {
+  const world = filled(7);
+  const worker = hire(world, "a");
+  for (const size of [3, 3, 1]) {
+    const jobs = await world.settle(worker.nextBatch(3));
+    assertEquals(jobs.length, size);
+    await world.run(2_000);
+    await world.settle(Promise.all(jobs.map((job) => job.done())));
+  }
+});
