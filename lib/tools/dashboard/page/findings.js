@@ -8,7 +8,8 @@ export const WORDS = { fine: "Healthy", busy: "Busy", suspect: "Suspect", troubl
 
 /** A command of `trilog` for the cluster that the page shows. */
 export function ClientCommand({ words }) {
-  return html`<${Command} text=${`trilog ${words}${store.entries.get("cluster").bootstrap}`} />`;
+  const { bootstrap = "" } = store.entries.get("cluster") ?? {};
+  return html`<${Command} text=${`trilog ${words}${bootstrap}`} />`;
 }
 
 /** `children` come after the first finding; `level` may be worse than the findings say. */
