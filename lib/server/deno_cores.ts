@@ -164,6 +164,7 @@ export class Cores {
 
   /** The cluster forgets it as soon as it holds nothing, and then its directory goes. */
   private async hasLeft(number: number): Promise<boolean> {
+    const { clock, managers, newRequestId } = this.options;
     const broker = await this.statusOf(number);
     if (broker !== undefined) {
       if (!broker.draining) await this.drain(number, true);
@@ -171,12 +172,12 @@ export class Cores {
         if (!this.children.has(number)) void this.run(number);
         return false;
       }
-      const { clock, managers, newRequestId } = this.options;
-      this.left.add(number);
-      await this.children.get(number)?.stop(clock, STOP_MS);
+      // It has to run until then: the managers wait for it to delete its former replicas.
       const request = { requestId: newRequestId(), broker: broker.id };
       await managers.request(removeBrokerMethod, request, REQUEST_MS);
     }
+    this.left.add(number);
+    await this.children.get(number)?.stop(clock, STOP_MS);
     this.forget(number);
     return true;
   }
