@@ -131,6 +131,10 @@ export class ClusterView implements TopicIds {
     return new Map(topics.map((topic) => [topic.name, this.idOf(topic)]));
   }
 
+  async allNames(): Promise<readonly string[]> {
+    return (await this.read(null)).topics.map(({ name }) => name);
+  }
+
   /** This broker, and all that live. Rejects where they are not known. */
   async coordinators(): Promise<{ self: KafkaNode; alive: (KafkaNode & LivingNode)[] }> {
     const nodes = this.nodes(await this.read([]));

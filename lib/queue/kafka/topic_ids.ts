@@ -33,6 +33,7 @@ function halfOf(clusterId: string): string {
 export interface TopicIds {
   namesOf(ids: readonly string[]): Promise<ReadonlyMap<string, string>>;
   idsOf(names: readonly string[]): Promise<ReadonlyMap<string, string>>;
+  allNames(): Promise<readonly string[]>;
 }
 
 /** A topic in a request: by its name, or by its id where that is empty. */

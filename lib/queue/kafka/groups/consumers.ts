@@ -28,6 +28,7 @@ import {
   REQUEST_MS,
   viewOf,
 } from "./host.ts";
+import { type Subscription, Subscriptions } from "./subscriptions.ts";
 
 type Heartbeat = KafkaRequest<"ConsumerGroupHeartbeat">;
 type Answer = KafkaResponse<"ConsumerGroupHeartbeat">;
@@ -47,11 +48,21 @@ const ASSIGNORS: Readonly<Record<string, AssignmentStrategy>> = {
   range: "range",
 };
 
+/** What a member has said of its topics, and with which it is in its group. */
+interface Subscribed extends Subscription {
+  readonly joined: string;
+}
+
 /** The members that came to this broker, with the assignment that each was told last. */
 export class ConsumerMembers {
   private readonly told = new RecentMap<string, string>(MOST_MEMBERS);
+  /** Null: it was asked to say all again. */
+  private readonly subscribed = new RecentMap<string, Subscribed | null>(MOST_MEMBERS);
+  private readonly subscriptions: Subscriptions;
 
-  constructor(private readonly host: GroupsHost) {}
+  constructor(private readonly host: GroupsHost) {
+    this.subscriptions = new Subscriptions(host);
+  }
 
   /** Whether a member has sent heartbeats of this kind here. */
   has(group: string, member: string): boolean {
@@ -92,15 +103,14 @@ export class ConsumerMembers {
     if (memberEpoch < JOINS) {
       this.told.delete(`${member} ${group}`);
       if (memberEpoch === LEAVES) {
+        this.subscribed.delete(`${member} ${group}`);
         await groups.request(leaveGroupMethod, { group, member }, REQUEST_MS);
       }
       return answerTo(beat, kafkaError.none);
     }
-    if (memberEpoch === JOINS || beat.subscribedTopicNames !== null) {
-      const refusal = await this.join(beat, context);
-      if (refusal !== null) return refusal;
-    }
-    const question = { ...QUESTION, group, member, instance: beat.instanceId };
+    const refusal = await this.subscribe(beat, context);
+    if (refusal !== null) return refusal;
+    const question = questionOf(beat);
     let assigned = await groups.request(groupHeartbeatMethod, question, REQUEST_MS);
     const ids = await this.host.topicIds.idsOf([
       ...new Set(assigned.partitions.map(({ topic }) => topic)),
@@ -131,10 +141,35 @@ export class ConsumerMembers {
     return { ...answerTo(beat, kafkaError.none), memberEpoch: assigned.generation, assignment };
   }
 
-  /** Null where the member is in the group with these topics. */
-  private async join(beat: Heartbeat, context: RequestContext): Promise<Answer | null> {
-    const { groupId: group, memberId: member, subscribedTopicNames: topics } = beat;
-    if (topics === null) return answerTo(beat, kafkaError.invalidRequest);
+  /** Null where the group knows what the member subscribes to now. */
+  private async subscribe(beat: Heartbeat, context: RequestContext): Promise<Answer | null> {
+    const { subscribedTopicNames: names, subscribedTopicRegex: pattern } = beat;
+    const key = `${beat.memberId} ${beat.groupId}`;
+    const joins = beat.memberEpoch === JOINS;
+    const known = joins ? null : this.subscribed.get(key);
+    if (names === null && pattern === null && !known) {
+      if (joins) return answerTo(beat, kafkaError.invalidRequest);
+      if (known === null) return null;
+      await context.peer.groups.request(groupHeartbeatMethod, questionOf(beat), REQUEST_MS);
+      // It may have told another broker of a pattern. After this error clients say all again.
+      this.subscribed.set(key, null);
+      return answerTo(beat, kafkaError.notCoordinator);
+    }
+    const wanted = { names: names ?? known?.names ?? [], pattern: pattern ?? known?.pattern ?? "" };
+    const topics = await this.subscriptions.topicsOf(wanted, context);
+    const joined = topics.join();
+    const refusal = joined === known?.joined ? null : await this.join(beat, topics, context);
+    if (refusal === null) this.subscribed.set(key, { ...wanted, joined });
+    return refusal;
+  }
+
+  /** Null where the member is in the group with these topics, or has lost its place. */
+  private async join(
+    beat: Heartbeat,
+    topics: readonly string[],
+    context: RequestContext,
+  ): Promise<Answer | null> {
+    const { groupId: group, memberId: member } = beat;
     if (!mayConsume(context, topics)) return answerTo(beat, kafkaError.topicAuthorizationFailed);
     const view = await viewOf(this.host, group);
     if (view === null) return answerTo(beat, kafkaError.coordinatorLoadInProgress);
@@ -144,6 +179,8 @@ export class ConsumerMembers {
       return answerTo(beat, kafkaError.groupIdNotFound, message);
     }
     const others = view.members.filter(({ id }) => id !== member);
+    // One that was expelled must hear of it: others may have what it takes for its own.
+    if (beat.memberEpoch !== JOINS && others.length === view.members.length) return null;
     const wanted = ASSIGNORS[beat.serverAssignor ?? "uniform"];
     // All members of a group have the same, as in Kafka, where most decide.
     const strategy = others.length > 0 ? view.protocol as AssignmentStrategy : wanted;
@@ -166,19 +203,18 @@ export class ConsumerMembers {
 }
 
 const MESSAGES: ReadonlyMap<number, string> = new Map([
-  [
-    kafkaError.invalidRegularExpression,
-    "The servers match no patterns; a java.util.regex.Pattern is matched by the consumer.",
-  ],
   [kafkaError.unsupportedAssignor, "The assignors are uniform and range."],
 ]);
 
 /** A heartbeat that releases nothing, and is answered at once. */
 const QUESTION = { generation: 0, released: [], maxWaitMs: 0, instance: null } as const;
 
+function questionOf({ groupId: group, memberId: member, instanceId: instance }: Heartbeat) {
+  return { ...QUESTION, group, member, instance };
+}
+
 function refusalOf(beat: Heartbeat): KafkaErrorCode | null {
   if (!isGroupName(beat.groupId)) return kafkaError.invalidGroupId;
-  if (beat.subscribedTopicRegex) return kafkaError.invalidRegularExpression;
   const assignor = beat.serverAssignor ?? "uniform";
   if (!Object.hasOwn(ASSIGNORS, assignor)) return kafkaError.unsupportedAssignor;
   const isMember = /^[!-~]{1,249}$/.test(beat.memberId) && beat.memberEpoch >= PAUSES;

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
+import type { Asked } from "../client.ts";
 import { GroupsWorld, TOPIC_ID } from "./fixture.ts";
 
 /** A consumer as Java's is one: it reports what it owns, and commits before it lets go. */
@@ -122,5 +123,57 @@ Deno.test("members that divide partitions among themselves have their group to t
     const { errorCode, errorMessage } = await consumer.beat();
     assertEquals(errorCode, kafkaError.groupIdNotFound);
     assert(errorMessage?.includes("divide the partitions among themselves"));
+  });
+});
+
+/** Heartbeats of one member, which say only what is given; they give an error, or a count of partitions. */
+function beatsOf(world: GroupsWorld) {
+  const unchanged = {
+    instanceId: null,
+    rackId: null,
+    rebalanceTimeoutMs: -1,
+    serverAssignor: null,
+  };
+  const silent = { subscribedTopicNames: null, subscribedTopicRegex: null, topicPartitions: null };
+  return async (said: Partial<Asked<"ConsumerGroupHeartbeat">>, broker: 1 | 2 = 1) => {
+    const request = {
+      groupId: "g",
+      memberId: "a",
+      memberEpoch: 1,
+      ...unchanged,
+      ...silent,
+      ...said,
+    };
+    const answer = await world.ask("ConsumerGroupHeartbeat", request, { broker });
+    if (answer.errorCode !== kafkaError.none) return { error: answer.errorCode };
+    return answer.assignment?.topicPartitions.flatMap(({ partitions }) => partitions).length;
+  };
+}
+
+Deno.test("a pattern finds topics that come later, also after a change of brokers", async () => {
+  await GroupsWorld.with(async (world) => {
+    const beat = beatsOf(world);
+    world.topicNames = ["other", "s"];
+    assertEquals(await beat({ memberEpoch: 0, subscribedTopicRegex: "(" }), {
+      error: kafkaError.invalidRegularExpression,
+    });
+    assertEquals(await beat({ memberEpoch: 0, subscribedTopicRegex: "s|t" }), 0);
+    assertEquals(await beat({}, 2), { error: kafkaError.notCoordinator }, "it is to say all again");
+    assertEquals(await beat({ subscribedTopicRegex: "s|t" }, 2), 0);
+    world.topicNames = ["other", "s", "t"];
+    await world.pass(2_000);
+    assertEquals(await beat({}, 2), 6);
+    assertEquals(await beat({ subscribedTopicRegex: "s" }, 2), 0);
+  });
+});
+
+Deno.test("a consumer that has lost its place does not slip in again by naming its topics", async () => {
+  await GroupsWorld.with(async (world) => {
+    const beat = beatsOf(world);
+    assertEquals(await beat({ memberEpoch: 0, subscribedTopicNames: ["t"] }), 6);
+    await beat({ memberEpoch: -1 });
+    assertEquals(await beat({ subscribedTopicNames: ["t"] }), {
+      error: kafkaError.unknownMemberId,
+    });
   });
 });

@@ -73,6 +73,8 @@ export class GroupsWorld {
   readonly brokers: Readonly<Record<1 | 2, Handlers>>;
   private readonly partitions = Array.from({ length: PARTITIONS }, partition);
   private requests = 0;
+  /** What brokers take for all topics. */
+  topicNames: readonly string[] = ["t"];
   /** A topic that the client may not consume. */
   forbidden = "";
   /** Partitions from this number on have no leader: requests for them take all their time. */
@@ -116,6 +118,11 @@ export class GroupsWorld {
     return readResponse(name, header, writeResponse(name, header, response).subarray(4));
   }
 
+  async pass(delayMs: number): Promise<void> {
+    const { clock } = this.members.managers;
+    await clock.settle(sleep(clock, delayMs));
+  }
+
   /** One member, alone in a stable generation. */
   async join(groupId: string) {
     const request = {
@@ -142,6 +149,7 @@ export class GroupsWorld {
       topicIds: {
         namesOf: (ids) => Promise.resolve(new Map(ids.includes(TOPIC_ID) ? [[TOPIC_ID, "t"]] : [])),
         idsOf: (names) => Promise.resolve(new Map(names.map((name) => [name, TOPIC_ID]))),
+        allNames: () => Promise.resolve(this.topicNames),
       },
       newRequestId: () => `request-${nodeId}-${this.requests++}`,
       nodes: () => {
