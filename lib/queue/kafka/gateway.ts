@@ -24,6 +24,7 @@ import { Login } from "./login.ts";
 import { loginHandlers } from "./login_handlers.ts";
 import { describeClusterHandler, metadataHandler } from "./metadata.ts";
 import { listOffsetsHandler, offsetForLeaderEpochHandler } from "./offsets.ts";
+import { describeTopicPartitionsHandler } from "./topic_pages.ts";
 import { TopicConfigs } from "./topic_configs.ts";
 import { operationHandlers } from "./operations.ts";
 import { shareHandlers } from "./share.ts";
@@ -49,13 +50,15 @@ export class KafkaGateway implements OtherProtocol {
     const secret = utf8(host.newRequestId());
     this.saltOf = (name) => hmac(secret, utf8(name));
     const groupsHost = { ...host, nodes: () => view.coordinators(), topicIds: view };
+    const metadata = metadataHandler(host, view, configs);
     this.dispatcher = new Dispatcher(
       {
         Produce: produceHandler(host, configs),
         Fetch: fetchHandler(host, this.unread),
         ListOffsets: listOffsetsHandler(host),
         OffsetForLeaderEpoch: offsetForLeaderEpochHandler(host),
-        Metadata: metadataHandler(host, view, configs),
+        Metadata: metadata,
+        DescribeTopicPartitions: describeTopicPartitionsHandler(metadata),
         DescribeCluster: describeClusterHandler(view),
         ...withShareGroups(groupsHost, groupHandlers(groupsHost)),
         ...shareHandlers(groupsHost),

@@ -41,6 +41,7 @@ export const apis = {
   IncrementalAlterConfigs: topics.incrementalAlterConfigs,
   OffsetDelete: groups.offsetDelete,
   DescribeCluster: describeCluster,
+  DescribeTopicPartitions: topics.describeTopicPartitions,
   DescribeLogDirs: operations.describeLogDirs,
   ListPartitionReassignments: operations.listPartitionReassignments,
   AlterPartitionReassignments: operations.alterPartitionReassignments,

@@ -1,6 +1,6 @@
 /** PURE. Apis that create, change and delete topics and their settings. */
 
-import { api, atLevel1 } from "../api.ts";
+import { api, atLevel1, fromLevel2 } from "../api.ts";
 import * as t from "../schema.ts";
 
 /** `topic`: fields beside its name. `validates`: version from which changes may be checked only. */
@@ -81,6 +81,44 @@ export const createPartitions = api({
   response: {
     throttleTimeMs: t.optional(t.int32, 0),
     results: t.array({ name: t.string, errorCode: t.int16, errorMessage }),
+  },
+});
+
+const cursor = t.nullableStruct({ topicName: t.string, partitionIndex: t.int32 });
+const nodes = t.array(t.int32);
+
+export const describeTopicPartitions = api({
+  key: 75,
+  versions: [0, 0],
+  flexibleFrom: 0,
+  earlier: fromLevel2,
+  request: {
+    /** Empty: all. */
+    topics: t.array({ name: t.string }),
+    responsePartitionLimit: t.optional(t.int32, 2_000),
+    cursor,
+  },
+  response: {
+    throttleTimeMs: t.optional(t.int32, 0),
+    topics: t.array({
+      errorCode: t.int16,
+      name: t.nullable(t.string),
+      topicId: t.optional(t.uuid, t.NO_UUID),
+      isInternal: t.optional(t.bool, false),
+      partitions: t.array({
+        errorCode: t.int16,
+        partitionIndex: t.int32,
+        leaderId: t.int32,
+        leaderEpoch: t.optional(t.int32, -1),
+        replicaNodes: nodes,
+        isrNodes: nodes,
+        eligibleLeaderReplicas: t.nullable(nodes),
+        lastKnownElr: t.nullable(nodes),
+        offlineReplicas: t.optional(nodes, []),
+      }),
+      topicAuthorizedOperations: t.optional(t.int32, -(2 ** 31)),
+    }),
+    nextCursor: cursor,
   },
 });
 
