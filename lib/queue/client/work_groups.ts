@@ -80,6 +80,12 @@ export async function describeWork(client: Reach, group: string): Promise<Descri
   return { ...found, group, lanes };
 }
 
+/** Null where there is no work group of that name. */
+export async function settingsOfWork(client: Reach, group: string): Promise<WorkSettings | null> {
+  const found = await orNone(ask(client, homeOf(group), describeWorkMethod, { group }));
+  return found?.settings ?? null;
+}
+
 /** When the oldest message was sent that a group has not done, since 1970; null: none is open. */
 export async function oldestAtMs(client: Reach, { lanes }: DescribedWork): Promise<number | null> {
   const open = lanes.filter((lane) => lane.open > 0);

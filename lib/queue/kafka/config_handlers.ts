@@ -25,7 +25,7 @@ import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
 import { forParts, Stretch } from "./parts.ts";
-import { changeShareGroup } from "./share_settings.ts";
+import { changeShareGroup, describeShareGroup } from "./share_settings.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
 
 /** Kinds of resources that have settings in Kafka. */
@@ -116,7 +116,7 @@ export function configHandlers(
 type Description = KafkaRequest<"DescribeConfigs">;
 
 function describeHandler(
-  { clock, makesTopics }: KafkaHost,
+  { clock, makesTopics, queue }: KafkaHost,
   view: ClusterView,
   topicConfigs: TopicConfigs,
 ): NonNullable<Handlers["DescribeConfigs"]> {
@@ -137,6 +137,9 @@ function describeHandler(
       }
       const { nodeId, host, port, rack } = node;
       return describeBroker({ nodeId, address: `${host}:${port}`, rack, makesTopics });
+    }
+    if (resourceType === ResourceType.group) {
+      return await describeShareGroup({ queue }, resourceName);
     }
     if (resourceType !== ResourceType.topic) return [];
     requireRight(context, "consume", resourceName);
@@ -164,7 +167,11 @@ function describedConfig(
   { includeSynonyms, includeDocumentation }: Omit<Description, "resources">,
 ) {
   const ofDefault = { name, value: byDefault, source: ConfigSource.default };
-  const ofTopic = { name, value, source: ConfigSource.topic };
+  const ofTopic = {
+    name,
+    value,
+    source: resourceType === ResourceType.group ? ConfigSource.group : ConfigSource.topic,
+  };
   const synonyms = isDefault ? [ofDefault] : [ofTopic, ofDefault];
   return {
     name,

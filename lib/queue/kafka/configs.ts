@@ -9,7 +9,7 @@ import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import { formerSettings, listOf, settingOf, SettingType, topicSettings } from "./topic_settings.ts";
 
 /** Where a value comes from, in Kafka's numbers. */
-export const ConfigSource = { topic: 1, broker: 4, default: 5 } as const;
+export const ConfigSource = { topic: 1, broker: 4, default: 5, group: 8 } as const;
 
 /** What the managers keep. */
 export interface TopicConfig {

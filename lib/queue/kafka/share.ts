@@ -4,6 +4,8 @@
  * partition, since the home reads the messages.
  */
 
+import { sleep } from "../../base/clock.ts";
+import { toTrilogError } from "../../base/errors.ts";
 import { RecentMap } from "../../base/lru.ts";
 import { BatchBuilder } from "../batch/batch_writer.ts";
 import { patchBaseOffset } from "../batch/batch_header.ts";
@@ -19,14 +21,24 @@ import {
   type WorkRequest,
   type WorkResult,
 } from "../protocol/work.ts";
-import type { Handler, Handlers, RequestContext } from "./dispatcher.ts";
+import type { Handler, Handlers, KafkaPeer, RequestContext } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
 import { type GroupsHost, homesOf, isTemporary, mayConsume, REQUEST_MS } from "./groups/host.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
-import { CLOSE, partKey, type ShareSession, ShareSessions } from "./share_sessions.ts";
+import {
+  type Acquired,
+  CLOSE,
+  partKey,
+  type ShareSession,
+  ShareSessions,
+  takeLapsed,
+} from "./share_sessions.ts";
+import { firstSettings } from "./share_settings.ts";
 
 const HEARTBEAT_MS = 5_000;
 const LONGEST_WAIT_MS = 30_000;
+/** Kafka's default, until the home has said what holds. */
+const USUAL_LEASE_MS = 30_000;
 const MOST_RECORDS = 1_000;
 const MOST_BYTES = 1024 * 1024;
 /** Members that a broker remembers; one that it forgets joins again. */
@@ -61,7 +73,8 @@ function heartbeatHandler(host: GroupsHost): Handler<"ShareGroupHeartbeat"> {
   const assignmentOf = async (topics: readonly string[]) => {
     const ids = await host.topicIds.idsOf(topics);
     return await Promise.all([...ids].map(async ([name, topicId]) => {
-      const { partitions } = await host.queue.topic(name);
+      // It may have been deleted a moment ago; the next heartbeat tells.
+      const { partitions } = await host.queue.topic(name).catch(() => ({ partitions: [] }));
       return { topicId, partitions: partitions.map(({ partition }) => partition) };
     }));
   };
@@ -97,7 +110,20 @@ class Sharing {
   private readonly sessions: ShareSessions;
 
   constructor(private readonly host: GroupsHost) {
-    this.sessions = new ShareSessions(host.newRequestId);
+    this.sessions = new ShareSessions(host.newRequestId, (session, peer) => {
+      // Where this fails, the lease of the silent worker does the same.
+      this.abandon(session, peer).catch(() => {});
+    });
+  }
+
+  /** What a member had whose connection has ended goes to others at once; the try counts. */
+  private async abandon(session: ShareSession, peer: KafkaPeer): Promise<void> {
+    const group = storedGroupName(session.groupId);
+    if (group === null || session.leaseMs === null) return;
+    const results = takeLapsed(session, Infinity).map((one) => resultOf(one, "retry"));
+    const { signal } = new AbortController();
+    const context = { version: 0, clientId: null, peer: { ...peer, signal } };
+    await this.ask(session, group, { ...NO_JOBS, results, held: [] }, context);
   }
 
   async fetch(
@@ -121,17 +147,17 @@ class Sharing {
       results.set(key, { ...partOf(topicId, Number(partition)), acknowledgeErrorCode });
     }
     const isOver = request.shareSessionEpoch === CLOSE;
-    const answer = isOver || request.isRenewAck || request.maxRecords === 0
+    const taken = isOver || request.isRenewAck || request.maxRecords === 0
       ? null
       : await this.take(session, group, request, context);
-    for (const [key, jobs] of answer?.jobs ?? []) {
+    for (const [key, jobs] of taken ?? []) {
       const [topicId, partition] = key.split("/");
       results.set(key, { ...partOf(topicId, Number(partition)), ...recordsOf(jobs) });
     }
     const topics = Map.groupBy(results, ([key]) => key.split("/")[0]);
     return {
       errorCode: kafkaError.none,
-      acquisitionLockTimeoutMs: answer?.leaseMs ?? LONGEST_WAIT_MS,
+      acquisitionLockTimeoutMs: session.leaseMs ?? USUAL_LEASE_MS,
       responses: [...topics].map(([topicId, parts]) => ({
         topicId,
         partitions: parts.map(([, part]) => part),
@@ -150,7 +176,7 @@ class Sharing {
     const codes = await this.finish(session, group, request, context);
     return {
       errorCode: kafkaError.none,
-      acquisitionLockTimeoutMs: LONGEST_WAIT_MS,
+      acquisitionLockTimeoutMs: session.leaseMs ?? USUAL_LEASE_MS,
       responses: request.topics.map(({ topicId, partitions }) => ({
         topicId,
         partitions: partitions.map(({ partitionIndex }) => ({
@@ -168,39 +194,27 @@ class Sharing {
     request: { readonly topics: Acknowledged; readonly shareSessionEpoch: number },
     context: RequestContext,
   ): Promise<Map<string, number>> {
-    const codes = new Map<string, number>();
-    const results: WorkResult[] = [];
-    const renewed: Delivery[] = [];
-    for (const { topicId, partitions } of request.topics) {
-      for (const { partitionIndex, acknowledgementBatches } of partitions) {
-        if (acknowledgementBatches.length === 0) continue;
-        const key = partKey(topicId, partitionIndex);
-        const acquired = session.acquired.get(key) ?? new Map<number, Delivery>();
-        codes.set(key, kafkaError.none);
-        for (const [offset, type] of acknowledged(acknowledgementBatches)) {
-          const delivery = acquired.get(offset);
-          const outcome = OUTCOMES[type] ?? null;
-          if (delivery === undefined) {
-            if (type !== GAP) codes.set(key, kafkaError.invalidRecordState);
-          } else if (type === RENEW) renewed.push(delivery);
-          else if (outcome !== null) {
-            acquired.delete(offset);
-            results.push({ ...delivery, outcome, pauseMs: outcome === "retry" ? 0 : null });
-          }
-        }
-      }
-    }
-    if (request.shareSessionEpoch === CLOSE) {
-      const left = [...session.acquired.values()].flatMap((acquired) => [...acquired.values()]);
-      results.push(...left.map((one) => ({ ...one, outcome: "release", pauseMs: 0 }) as const));
-    }
+    const nowMs = this.host.clock.monotonicMs();
+    const results = takeLapsed(session, nowMs).map((one) => resultOf(one, "retry"));
+    const { codes, finished, renewed } = judge(session, request.topics, nowMs);
+    results.push(...finished);
     const isOver = request.shareSessionEpoch === CLOSE;
+    if (isOver) {
+      results.push(...takeLapsed(session, Infinity).map((one) => resultOf(one, "release")));
+    }
     if (results.length + renewed.length === 0 && !isOver) return codes;
     const held = isOver ? [] : renewed.length === 0 ? null : renewed;
     try {
-      const work = { results, held, turn: 0, room: 0, roomBytes: 0, maxWaitMs: 0 };
-      await this.ask(session, group, work, context);
+      const { topicIds } = this.host;
+      const names = await topicIds.namesOf([...new Set([...codes.keys()].map(topicIdIn))]);
+      const present = new Set((await topicIds.idsOf([...names.values()])).values());
+      for (const key of codes.keys()) {
+        if (!present.has(topicIdIn(key))) codes.set(key, kafkaError.unknownTopicId);
+      }
+      await this.ask(session, group, { ...NO_JOBS, results, held }, context);
     } catch (thrown) {
+      // The home would keep them for a worker that lives.
+      session.isUnsure = true;
       for (const key of codes.keys()) codes.set(key, kafkaErrorOf(thrown));
     }
     return codes;
@@ -212,9 +226,13 @@ class Sharing {
     group: string,
     { maxRecords, maxBytes, maxWaitMs }: KafkaRequest<"ShareFetch">,
     context: RequestContext,
-  ): Promise<{ readonly jobs: ReadonlyMap<string, WorkJob[]>; readonly leaseMs: number } | null> {
+  ): Promise<ReadonlyMap<string, WorkJob[]> | null> {
+    const { clock, topicIds } = this.host;
     session.turn += 1;
-    const all = () => [...session.acquired.values()].flatMap((one) => [...one.values()]);
+    const all = () =>
+      [...session.acquired.values()].flatMap((one) =>
+        [...one.values()].map(({ delivery }) => delivery)
+      );
     const work = {
       results: [],
       held: session.isUnsure ? all() : null,
@@ -229,23 +247,34 @@ class Sharing {
     } catch (thrown) {
       session.isUnsure = true;
       if (isTemporary(thrown)) return null;
-      throw thrown;
+      if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
+      // The next request leaves out the topic that was deleted.
+      await topicIds.allNames();
+      return null;
+    }
+    if (answer === null) {
+      // It would ask again at once.
+      await sleep(clock, Math.min(work.maxWaitMs, HEARTBEAT_MS));
+      return null;
     }
     session.isUnsure = false;
-    if (answer === null) return null;
-    const ids = await this.host.topicIds.idsOf([...new Set(answer.jobs.map(({ topic }) => topic))]);
+    const ids = await topicIds.idsOf([...new Set(answer.jobs.map(({ topic }) => topic))]);
+    const isWanted = ({ topic }: WorkJob) => session.partitions.has(ids.get(topic) ?? "");
+    // Those of a topic that was made again under its name go back: the client does not know it yet.
+    if (!answer.jobs.every(isWanted)) session.isUnsure = true;
     const jobs = Map.groupBy(
-      answer.jobs.filter(({ topic }) => ids.has(topic)),
+      answer.jobs.filter(isWanted),
       ({ topic, partition }) => partKey(ids.get(topic)!, partition),
     );
+    const untilMs = clock.monotonicMs() + answer.leaseMs;
     for (const [key, given] of jobs) {
-      const acquired = session.acquired.get(key) ?? new Map<number, Delivery>();
+      const acquired = session.acquired.get(key) ?? new Map<number, Acquired>();
       session.acquired.set(key, acquired);
       for (const { lane, offset, delivery } of given) {
-        acquired.set(offset, { lane, offset, delivery });
+        acquired.set(offset, { delivery: { lane, offset, delivery }, untilMs });
       }
     }
-    return { jobs, leaseMs: answer.leaseMs };
+    return jobs;
   }
 
   /** Null where the session has no partition that the client may consume. */
@@ -255,15 +284,17 @@ class Sharing {
     work: Pick<WorkRequest, "results" | "held" | "turn" | "room" | "roomBytes" | "maxWaitMs">,
     context: RequestContext,
   ): Promise<WorkAnswer | null> {
-    const { topicIds } = this.host;
-    const names = await topicIds.namesOf([...session.partitions.keys()]);
+    // A member may finish messages of a partition that it fetches no more.
+    const former = work.room > 0 ? [] : [...session.acquired.keys()].map(topicIdIn);
+    const names = await this.host.topicIds.namesOf([...session.partitions.keys(), ...former]);
+    const topics = [...names.values()].filter((topic) => mayConsume(context, [topic]));
     const places = [...session.partitions].flatMap(([id, partitions]) => {
       const topic = names.get(id);
-      if (topic === undefined || !mayConsume(context, [topic])) return [];
+      if (topic === undefined || !topics.includes(topic)) return [];
       return [...partitions].map((partition) => ({ topic, partition }));
     });
-    const topics = [...new Set(places.map(({ topic }) => topic))];
     if (topics.length === 0) return null;
+    const isFirst = session.leaseMs === null;
     const request = {
       ...work,
       group,
@@ -273,11 +304,55 @@ class Sharing {
       places,
       // As with Kafka, a new group begins with what comes from now on, unless it is set otherwise.
       fromEnd: true,
-      settings: UNCHANGED_SETTINGS,
+      settings: isFirst ? await firstSettings(this.host, group) : UNCHANGED_SETTINGS,
     };
     const bounds = { deadlineMs: REQUEST_MS + work.maxWaitMs, signal: context.peer.signal };
-    return await askHome(homesOf(this.host), homeOf(group), workMethod, request, bounds, topics);
+    const homes = homesOf(this.host);
+    const answer = await askHome(homes, homeOf(group), workMethod, request, bounds, topics);
+    session.leaseMs = answer.leaseMs;
+    return answer;
   }
+}
+
+const NO_JOBS = { turn: 0, room: 0, roomBytes: 0, maxWaitMs: 0 } as const;
+
+function topicIdIn(partKey: string): string {
+  return partKey.split("/")[0];
+}
+
+/** Kafka hands a message out again without a pause. */
+function resultOf(delivery: Delivery, outcome: Outcome): WorkResult {
+  return { ...delivery, outcome, pauseMs: 0 };
+}
+
+/** Takes what a member says of its messages; `codes`: for each partition that it names with some. */
+function judge(session: ShareSession, topics: Acknowledged, nowMs: number) {
+  const codes = new Map<string, number>();
+  const finished: WorkResult[] = [];
+  const renewed: Delivery[] = [];
+  const untilMs = nowMs + (session.leaseMs ?? USUAL_LEASE_MS);
+  for (const { topicId, partitions } of topics) {
+    for (const { partitionIndex, acknowledgementBatches } of partitions) {
+      if (acknowledgementBatches.length === 0) continue;
+      const key = partKey(topicId, partitionIndex);
+      const acquired = session.acquired.get(key) ?? new Map<number, Acquired>();
+      codes.set(key, kafkaError.none);
+      for (const [offset, type] of acknowledged(acknowledgementBatches)) {
+        const delivery = acquired.get(offset)?.delivery;
+        const outcome = OUTCOMES[type] ?? null;
+        if (delivery === undefined) {
+          if (type !== GAP) codes.set(key, kafkaError.invalidRecordState);
+        } else if (type === RENEW) {
+          acquired.set(offset, { delivery, untilMs });
+          renewed.push(delivery);
+        } else if (outcome !== null) {
+          acquired.delete(offset);
+          finished.push(resultOf(delivery, outcome));
+        }
+      }
+    }
+  }
+  return { codes, finished, renewed };
 }
 
 /** Partitions that a session has from now on. */

@@ -1,7 +1,6 @@
 /**
  * What the member of a share group has on one broker (KIP-932): the partitions that it fetches, and the
- * messages that it was given and has not acknowledged. It ends with the connection; messages that are
- * left then go to others when their lease is over.
+ * messages that it was given and has not acknowledged. It ends with the connection.
  */
 
 import type { Delivery } from "../protocol/work.ts";
@@ -14,7 +13,14 @@ export const CLOSE = -1;
 /** A client has one for each of its consumers. */
 const MOST_SESSIONS = 64;
 
+/** The home renews the leases of a worker that lives; Kafka's members have a time for each message. */
+export interface Acquired {
+  readonly delivery: Delivery;
+  readonly untilMs: number;
+}
+
 export interface ShareSession {
+  readonly groupId: string;
   epoch: number;
   /** Its name as a worker of the group. */
   readonly worker: string;
@@ -22,10 +28,12 @@ export interface ShareSession {
   turn: number;
   /** An answer with messages may have got lost. */
   isUnsure: boolean;
+  /** How long it may keep a message; null before the home has answered. */
+  leaseMs: number | null;
   /** By topic id. */
   readonly partitions: Map<string, Set<number>>;
   /** By topic id and partition, then by offset. */
-  readonly acquired: Map<string, Map<number, Delivery>>;
+  readonly acquired: Map<string, Map<number, Acquired>>;
 }
 
 export interface SessionRequest {
@@ -38,31 +46,57 @@ export function partKey(topicId: string, partition: number): string {
   return `${topicId}/${partition}`;
 }
 
+/** Takes the messages out of a session whose time ends at `nowMs` or before. */
+export function takeLapsed({ acquired }: ShareSession, nowMs: number): Delivery[] {
+  const lapsed: Delivery[] = [];
+  for (const messages of acquired.values()) {
+    for (const [offset, { delivery, untilMs }] of messages) {
+      if (untilMs > nowMs) continue;
+      messages.delete(offset);
+      lapsed.push(delivery);
+    }
+  }
+  return lapsed;
+}
+
 export class ShareSessions {
   private readonly open = new WeakMap<KafkaPeer, Map<string, ShareSession>>();
 
-  constructor(private readonly newWorker: () => string) {}
+  /** `onLost`: the connection of a session has ended that was not closed. */
+  constructor(
+    private readonly newWorker: () => string,
+    private readonly onLost: (session: ShareSession, peer: KafkaPeer) => void,
+  ) {}
+
+  private of(peer: KafkaPeer): Map<string, ShareSession> {
+    const known = this.open.get(peer);
+    if (known !== undefined) return known;
+    const sessions = new Map<string, ShareSession>();
+    this.open.set(peer, sessions);
+    peer.signal.addEventListener("abort", () => sessions.forEach((one) => this.onLost(one, peer)));
+    return sessions;
+  }
 
   /** The session that a request belongs to, or the code of its refusal. */
   take(peer: KafkaPeer, { groupId, memberId, shareSessionEpoch }: SessionRequest) {
-    const sessions = this.open.get(peer) ?? new Map<string, ShareSession>();
-    this.open.set(peer, sessions);
+    const sessions = this.of(peer);
     const name = `${memberId} ${groupId}`;
+    const session = sessions.get(name);
     if (shareSessionEpoch === OPEN) {
       const [oldest] = sessions.keys();
-      if (sessions.size >= MOST_SESSIONS) sessions.delete(oldest);
-      const session: ShareSession = {
+      if (session === undefined && sessions.size >= MOST_SESSIONS) sessions.delete(oldest);
+      // A member that begins anew keeps the messages that it has.
+      const kept = session ??
+        { worker: this.newWorker(), turn: 0, isUnsure: false, leaseMs: null, acquired: new Map() };
+      const opened: ShareSession = {
+        ...kept,
+        groupId: groupId ?? "",
         epoch: OPEN,
-        worker: this.newWorker(),
-        turn: 0,
-        isUnsure: false,
         partitions: new Map(),
-        acquired: new Map(),
       };
-      sessions.set(name, session);
-      return session;
+      sessions.set(name, opened);
+      return opened;
     }
-    const session = sessions.get(name);
     if (session === undefined) return kafkaError.shareSessionNotFound;
     if (shareSessionEpoch === CLOSE) sessions.delete(name);
     else if (shareSessionEpoch !== session.epoch + 1) return kafkaError.invalidShareSessionEpoch;

@@ -97,7 +97,11 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
     compactionDefaults["delete.retention.ms"],
     "How long a message without a value stays at least in a compacted topic, in milliseconds.",
   ),
-  "errors.deadletterqueue.group.enable": flag("false", "There are no share groups yet.", "false"),
+  "errors.deadletterqueue.group.enable": flag(
+    "false",
+    "Share groups keep their dead messages listed.",
+    "false",
+  ),
   "file.delete.delay.ms": long(0)("60000", KEPT_ONLY),
   "flush.messages": {
     ...long(1)("1", "Every message is on the disks of a majority before it is acknowledged."),

@@ -117,6 +117,7 @@ function tableFor(memberId: string): { readonly [Name in ApiName]: Refused<Name>
     // A producer's id is a random number, which gives no access to anything.
     InitProducerId: [{ transactionalId: null, transactionTimeoutMs: timeoutMs }, [none]],
     Metadata: [{ topics: [{ name }] }, [noTopic, none]],
+    DescribeTopicPartitions: [{ topics: [{ name }], cursor: null }, [noTopic]],
     Produce: [{
       acks: -1,
       timeoutMs,

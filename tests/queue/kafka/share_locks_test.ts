@@ -1,0 +1,116 @@
+/** Kafka's share apis over the coordinator of a work group, on virtual time. */
+
+import { assertEquals } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import type { GroupsHost } from "../../../lib/queue/kafka/groups/host.ts";
+import { shareHandlers } from "../../../lib/queue/kafka/share.ts";
+import { changeShareGroup, describeShareGroup } from "../../../lib/queue/kafka/share_settings.ts";
+import { workMethod, type WorkRequest } from "../../../lib/queue/protocol/work.ts";
+import { WorkWorld } from "../groups/work_world.ts";
+import { PEER } from "./peer.ts";
+
+const ACCEPT = 1;
+const RELEASE = 2;
+const RENEW = 4;
+const topicId = "id";
+
+/** One message in the topic `jobs`, and the share group `g`, which begins before it. */
+async function shareWorld() {
+  const world = new WorkWorld();
+  world.produce(0);
+  const topics = new Map([[topicId, "jobs"]]);
+  let made = 0;
+  const partitionRequest = (_: string, __: number, method: object, request: WorkRequest) => {
+    if (method === workMethod) return world.leader.work(request, "host");
+    const settings = world.machine.group(request.group)?.settings;
+    if (settings !== undefined) return Promise.resolve({ settings });
+    return Promise.reject(new TrilogError("no_such_group", "Cannot describe group: test"));
+  };
+  const host = {
+    clock: world.clock,
+    newRequestId: () => `worker-${made++}`,
+    queue: { partitionRequest },
+    topicIds: {
+      namesOf: (ids: string[]) =>
+        Promise.resolve(new Map([...topics].filter(([id]) => ids.includes(id)))),
+      idsOf: () => Promise.resolve(new Map([...topics].map(([id, name]) => [name, id]))),
+    },
+  } as unknown as GroupsHost;
+  const settle = async <T>(answer: T | Promise<T>): Promise<T> =>
+    (await Promise.all([answer, world.run(500)]))[0];
+  const set = (name: string, value: string) =>
+    settle(changeShareGroup(host, "g", [{ name, value }]));
+  await set("share.auto.offset.reset", "earliest");
+  const { ShareFetch } = shareHandlers(host);
+  const member = (memberId: string) => {
+    const connection = new AbortController();
+    const context = { version: 2, clientId: null, peer: { ...PEER, signal: connection.signal } };
+    let epoch = 0;
+    /** Says `type` of the message; gives the code for that, and the number of a new delivery. */
+    const fetch = async (type?: number, forgets = false): Promise<(number | null)[]> => {
+      const acknowledgementBatches = type === undefined
+        ? []
+        : [{ firstOffset: 0, lastOffset: 0, acknowledgeTypes: [type] }];
+      const answer = await settle(ShareFetch!({
+        ...{ groupId: "g", memberId, shareSessionEpoch: epoch++, maxWaitMs: 200, minBytes: 1 },
+        ...{ maxBytes: 1_000, maxRecords: 9, batchSize: 9, shareAcquireMode: 0, isRenewAck: false },
+        topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
+        forgottenTopicsData: forgets ? [{ topicId, partitions: [0] }] : [],
+      }, context));
+      const part = answer!.responses[0]?.partitions[0];
+      return [part?.acknowledgeErrorCode ?? 0, part?.acquiredRecords[0]?.deliveryCount ?? null];
+    };
+    return { fetch, connection };
+  };
+  return { world, host, topics, set, settle, member };
+}
+
+Deno.test("a share group hands a message out five times, or as often as it is set", async () => {
+  const { member, set, settle, host } = await shareWorld();
+  const { fetch } = member("a");
+  assertEquals(await fetch(), [0, 1]);
+  for (const delivery of [2, 3, 4, 5, null]) assertEquals(await fetch(RELEASE), [0, delivery]);
+  await set("share.delivery.count.limit", "7");
+  await member("b").fetch();
+  const changed = (await settle(describeShareGroup(host, "g"))).filter(({ isDefault }) =>
+    !isDefault
+  );
+  assertEquals(changed.map(({ value }) => value), ["earliest", "7"]);
+});
+
+Deno.test("a lock ends though its member goes on fetching, unless it is renewed", async () => {
+  const { member, set } = await shareWorld();
+  await set("share.record.lock.duration.ms", "1200");
+  const [first, second] = [member("a"), member("b")];
+  assertEquals(await first.fetch(), [0, 1]);
+  for (let round = 0; round < 5; round += 1) assertEquals(await first.fetch(RENEW), [0, null]);
+  assertEquals([await first.fetch(), await first.fetch()], [[0, null], [0, null]]);
+  assertEquals(await first.fetch(ACCEPT, true), [kafkaError.invalidRecordState, null]);
+  assertEquals(await second.fetch(), [0, 2]);
+});
+
+Deno.test("the messages of a member whose connection ends go to others at once", async () => {
+  const { member } = await shareWorld();
+  const first = member("a");
+  assertEquals(await first.fetch(), [0, 1]);
+  first.connection.abort();
+  assertEquals(await member("b").fetch(), [0, 2]);
+});
+
+Deno.test("a message is accepted in the request that gives up its partition", async () => {
+  const { member, world } = await shareWorld();
+  const first = member("a");
+  await first.fetch();
+  assertEquals(await first.fetch(ACCEPT, true), [0, null]);
+  await world.run(31_000);
+  assertEquals(await member("b").fetch(), [0, null]);
+});
+
+Deno.test("a member hears that the topic of its message was deleted", async () => {
+  const { member, topics } = await shareWorld();
+  const { fetch } = member("a");
+  await fetch();
+  topics.clear();
+  assertEquals(await fetch(ACCEPT), [kafkaError.unknownTopicId, null]);
+});
