@@ -23,10 +23,12 @@ import {
   transactionalIdsMethod,
 } from "../protocol/mod.ts";
 import type { Handler, Handlers, KafkaPeer } from "./dispatcher.ts";
-import { kafkaError, type KafkaErrorCode, kafkaErrorOf } from "./error_codes.ts";
+import { kafkaError, type KafkaErrorCode, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
 import { type GroupsHost, homesOf, REQUEST_MS } from "./groups/host.ts";
 import { listedBy } from "./groups/mod.ts";
 import type { KafkaHost } from "./host.ts";
+import { NamePattern } from "./name_pattern.ts";
+import { forParts, Stretch } from "./parts.ts";
 import { transactionErrorOf } from "./transaction_errors.ts";
 
 /** Clients are to ask again where the last transaction is not closed everywhere after so long. */
@@ -231,21 +233,29 @@ async function describe(host: GroupsHost, peer: KafkaPeer, transactionalId: stri
   }
 }
 
+async function matching(
+  { clock }: GroupsHost,
+  pattern: NamePattern,
+  ids: readonly TransactionalId[],
+): Promise<TransactionalId[]> {
+  const matches = ({ id }: TransactionalId) => Promise.resolve(pattern.matches(id));
+  const verdicts = await forParts(new Stretch(clock), ids, matches);
+  return ids.filter((_, at) => verdicts[at]);
+}
+
 /** Clients ask all brokers and put the answers together: each lists its share. */
 function listHandler(host: GroupsHost): Handler<"ListTransactions"> {
   return async (request, { peer }) => {
     const { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern } = request;
     const unknownStateFilters = stateFilters.filter((state) => !STATES.includes(state));
     const nothing = { unknownStateFilters, transactionStates: [] };
-    // A pattern of a client's could keep the broker busy for hours.
-    if (transactionalIdPattern) {
-      return { ...nothing, errorCode: kafkaError.invalidRegularExpression };
-    }
     try {
+      const pattern = new NamePattern(transactionalIdPattern || "");
       const { self, alive } = await host.nodes();
       const homes = Array.from({ length: HOMES }, (_, home) => idsAt(host, peer, home, null));
       const nowMs = host.clock.wallMs();
-      const transactionStates = (await Promise.all(homes)).flat()
+      const all = (await Promise.all(homes)).flat();
+      const transactionStates = (transactionalIdPattern ? await matching(host, pattern, all) : all)
         .filter(({ id }) => alive.length === 0 || listedBy(id, alive).nodeId === self.nodeId)
         .filter(({ sinceMs, state }) =>
           durationFilter < 0 || (state === "open" && nowMs - sinceMs > durationFilter)
@@ -261,6 +271,7 @@ function listHandler(host: GroupsHost): Handler<"ListTransactions"> {
         );
       return { errorCode: kafkaError.none, unknownStateFilters, transactionStates };
     } catch (thrown) {
+      if (thrown instanceof KafkaRefusal) return { ...nothing, errorCode: thrown.kafkaCode };
       // Up to level 1 there are no transactions.
       const errorCode = isNewer(toTrilogError(thrown))
         ? kafkaError.none

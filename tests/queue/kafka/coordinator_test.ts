@@ -118,17 +118,22 @@ Deno.test("a Kafka client's transaction with partitions and offsets of a group",
       assertEquals(await second.commitOffset(7, 2), [none, none]);
       assertEquals(await second.end(true), none);
 
-      const listed = await Promise.all(cluster.brokers.map(async ({ address }) => {
-        const ids: string[] = [];
-        await RawKafkaClient.with(address, async (client) => {
-          await logIn(client);
-          const request = { stateFilters: [], producerIdFilters: [] };
-          const { transactionStates } = await client.ask("ListTransactions", 0, request);
-          ids.push(...transactionStates.map(({ transactionalId }) => transactionalId));
-        });
-        return ids;
-      }));
-      assertEquals(listed.flat(), [id], "one broker lists it");
+      const listed = (transactionalIdPattern: string | null) =>
+        Promise.all(cluster.brokers.map(async ({ address }) => {
+          const ids: string[] = [];
+          await RawKafkaClient.with(address, async (client) => {
+            await logIn(client);
+            const request = { stateFilters: [], producerIdFilters: [], transactionalIdPattern };
+            const { transactionStates } = await client.ask("ListTransactions", 2, request);
+            ids.push(...transactionStates.map(({ transactionalId }) => transactionalId));
+          });
+          return ids;
+        }));
+      assertEquals((await listed(null)).flat(), [id], "one broker lists it");
+      assertEquals([(await listed(`${id[0]}.*`)).flat(), (await listed("no.*")).flat()], [
+        [id],
+        [],
+      ]);
     });
   });
 });

@@ -7,7 +7,7 @@ import { RecentMap } from "../../../base/lru.ts";
 import type { RequestContext } from "../dispatcher.ts";
 import { Stretch } from "../parts.ts";
 import type { GroupsHost } from "./host.ts";
-import { TopicPattern } from "./topic_pattern.ts";
+import { NamePattern } from "../name_pattern.ts";
 
 export interface Subscription {
   readonly names: readonly string[];
@@ -20,7 +20,7 @@ const LIST_MS = 1_000;
 const MOST_PATTERNS = 100;
 
 interface Matching {
-  readonly pattern: TopicPattern;
+  readonly pattern: NamePattern;
   /** Of the topics that were there at the last look. */
   verdicts: ReadonlyMap<string, boolean>;
 }
@@ -42,7 +42,7 @@ export class Subscriptions {
 
   private async matched(text: string): Promise<string[]> {
     const matching = this.patterns.get(text) ??
-      { pattern: new TopicPattern(text), verdicts: new Map<string, boolean>() };
+      { pattern: new NamePattern(text), verdicts: new Map<string, boolean>() };
     this.patterns.set(text, matching);
     const names = await this.allNames();
     const stretch = new Stretch(this.host.clock);

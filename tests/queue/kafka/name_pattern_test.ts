@@ -1,7 +1,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { Prng } from "../../../../lib/base/prng.ts";
-import { KafkaRefusal } from "../../../../lib/queue/kafka/error_codes.ts";
-import { TopicPattern } from "../../../../lib/queue/kafka/groups/topic_pattern.ts";
+import { Prng } from "../../../lib/base/prng.ts";
+import { KafkaRefusal } from "../../../lib/queue/kafka/error_codes.ts";
+import { NamePattern } from "../../../lib/queue/kafka/name_pattern.ts";
 
 Deno.test("patterns match whole names, in the syntax of RE2", () => {
   const names = ["logs", "logs.eu-1", "Logs_22", "orders"];
@@ -17,7 +17,7 @@ Deno.test("patterns match whole names, in the syntax of RE2", () => {
     ".*\\beu\\b.*": ["logs.eu-1"],
   };
   for (const [text, expected] of Object.entries(cases)) {
-    const pattern = new TopicPattern(text);
+    const pattern = new NamePattern(text);
     assertEquals(names.filter((name) => pattern.matches(name)), expected, text);
   }
 });
@@ -33,7 +33,7 @@ Deno.test("patterns match what JavaScript's own do", () => {
     }).join("");
   for (let round = 0; round < 200; round += 1) {
     const text = made(1);
-    const [ours, theirs] = [new TopicPattern(text), new RegExp(`^(?:${text})$`)];
+    const [ours, theirs] = [new NamePattern(text), new RegExp(`^(?:${text})$`)];
     for (let length = 0; length < 7; length += 1) {
       const name = Array.from({ length }, () => pick(["a", "b", "c"])).join("");
       assertEquals(ours.matches(name), theirs.test(name), `${text} on ${name}`);
@@ -44,7 +44,7 @@ Deno.test("patterns match what JavaScript's own do", () => {
 Deno.test("what RE2 does not take is refused, and no pattern takes long", () => {
   const tooLarge = ["((a{1000}){1000}){1000}", "(".repeat(5_000), `[${"[:word:]".repeat(100)}`];
   for (const text of ["(a", "a)", "*a", "a**", "[a", "(?=a)", "(a)\\1", "a{2,1}", ...tooLarge]) {
-    assertThrows(() => new TopicPattern(text), KafkaRefusal, "Cannot subscribe", text);
+    assertThrows(() => new NamePattern(text), KafkaRefusal, "Cannot match", text);
   }
-  assertEquals(new TopicPattern("((.*)*)*x").matches("a".repeat(249)), false);
+  assertEquals(new NamePattern("((.*)*)*x").matches("a".repeat(249)), false);
 });

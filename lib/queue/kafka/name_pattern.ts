@@ -14,7 +14,7 @@ interface State {
   readonly next: State[];
 }
 
-export class TopicPattern {
+export class NamePattern {
   private readonly end: State = { test: null, next: [] };
   private readonly start: State;
   private parts = 0;

@@ -1,6 +1,6 @@
-/** PURE. Reads patterns in the syntax of RE2, as far as it matters for the names of topics: ASCII. */
+/** PURE. Reads patterns in the syntax of RE2, as far as it matters for names: without scripts of Unicode. */
 
-import { kafkaError, KafkaRefusal } from "../error_codes.ts";
+import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 
 export type Expression =
   | { readonly kind: "character"; readonly takes: (character: string) => boolean }
@@ -42,7 +42,7 @@ const NAMED_CLASSES: Readonly<Record<string, string>> = {
 };
 
 export function invalidPattern(state: string): KafkaRefusal {
-  const message = `Cannot subscribe to the pattern: ${state}`;
+  const message = `Cannot match the pattern: ${state}`;
   return new KafkaRefusal(kafkaError.invalidRegularExpression, message);
 }
 
