@@ -34,6 +34,8 @@ export interface KnownLeader {
   readonly replicaId: string;
   /** The Raft term in which it leads. */
   readonly epoch: number;
+  /** It does not lead: this broker names itself for want of another. */
+  readonly standsIn?: true;
 }
 
 const ASK_MS = 3_000;
@@ -187,7 +189,7 @@ export class ClusterView implements TopicIds {
       if (isThere) return { replicaId: raft.leader, epoch: raft.term };
     }
     if (leader === null) return null;
-    if (isFresher && own !== undefined) return { replicaId: own, epoch: raft.term };
+    if (isFresher && own !== undefined) return { replicaId: own, epoch: raft.term, standsIn: true };
     return { replicaId: leader, epoch: leaderTerm };
   }
 

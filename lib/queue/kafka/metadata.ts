@@ -15,6 +15,9 @@ import { forParts, Stretch } from "./parts.ts";
 
 /** Time for new partitions to find their leaders. */
 const ELECTION_MS = 5_000;
+/** The same where a leader was lost. After a wait in vain, no client is held up for a while. */
+const SUCCESSION_MS = 1_000;
+const NO_WAIT_MS = 10_000;
 /** They are looked for after this time, and then less and less often. */
 const LOOK_MS = 20;
 const LONGEST_LOOK_MS = 320;
@@ -26,6 +29,7 @@ export function metadataHandler(
   view: ClusterView,
   configs: Pick<TopicConfigs, "creatable">,
 ): Handler<"Metadata"> {
+  const patience = { fromMs: -Infinity };
   return async (request, { version, peer }) => {
     const isHidden = (name: string) =>
       !peer.allows("consume", name) && !peer.allows("produce", name);
@@ -48,7 +52,7 @@ export function metadataHandler(
       });
       if (missing.length > 0) metadata = await view.read(names);
     }
-    metadata = await settled(host, view, metadata, names);
+    metadata = await settled(host, view, metadata, names, patience);
     const nodes = view.nodes(metadata);
     const missing = asked === null ? [] : missingOf(asked, metadata);
     const described = metadata.topics.filter(({ name }) => !isHidden(name))
@@ -106,20 +110,30 @@ async function create(host: KafkaHost, peer: KafkaPeer, name: string): Promise<n
 
 /**
  * Some clients fail altogether where a partition has no leader, so the metadata of a new topic is
- * held back until all are elected. So is that of a new broker until it is registered.
+ * held back until all are elected. So is that of a new broker until it is registered. Others
+ * stay with a broker that was named in the place of a lost leader, so its successor is waited for.
  */
 async function settled(
   { clock }: KafkaHost,
   view: ClusterView,
   first: ClusterMetadata,
   names: readonly string[] | null,
+  patience: { fromMs: number },
 ): Promise<ClusterMetadata> {
-  const endMs = clock.monotonicMs() + ELECTION_MS;
+  const startMs = clock.monotonicMs();
   let metadata = first;
-  const isLed = ({ name, partitions }: TopicMetadata) =>
-    partitions.every((partition) => view.leaderOf(name, partition) !== null);
-  const isSettled = () => view.ownNumber !== null && metadata.topics.every(isLed);
-  for (let pauseMs = LOOK_MS; !isSettled() && clock.monotonicMs() < endMs;) {
+  const mustWait = () => {
+    const nowMs = clock.monotonicMs();
+    const leaders = metadata.topics.flatMap(({ name, partitions }) =>
+      partitions.map((partition) => view.leaderOf(name, partition))
+    );
+    if (view.ownNumber === null || leaders.includes(null)) return nowMs < startMs + ELECTION_MS;
+    if (nowMs < patience.fromMs || !leaders.some((leader) => leader?.standsIn)) return false;
+    if (nowMs < startMs + SUCCESSION_MS) return true;
+    patience.fromMs = nowMs + NO_WAIT_MS;
+    return false;
+  };
+  for (let pauseMs = LOOK_MS; mustWait();) {
     await sleep(clock, pauseMs);
     pauseMs = Math.min(2 * pauseMs, LONGEST_LOOK_MS);
     metadata = await view.read(names);

@@ -46,6 +46,32 @@ Deno.test("a client that waits for a leader has the managers asked now and then"
   assert(asked > 5 && asked < 30, `asked ${asked} times`);
 });
 
+Deno.test("the successor of a lost leader is waited for, but not by each client in vain", async () => {
+  const clock = new VirtualClock();
+  const brokers = ["b1", "b2"].map((id) => {
+    return { id, replicaId: id, address: "127.0.0.1:9", rack: "", alive: true };
+  });
+  const partition = { partition: 0, groupId: "p", replicas: ["b1", "b2"], leader: "b3" };
+  const topics = [{ name: "t", partitions: [{ ...partition, leaderTerm: 1 }] }];
+  const nodes = brokers.map(({ id }, at) => ({ id, number: at + 1 }));
+  const managers = { request: () => Promise.resolve({ clusterId: "c", topics, brokers, nodes }) };
+  const raft = { term: 1, leader: null as string | null };
+  const served = () => ({ replica: { raft } });
+  const host = { name: "b1", clock, managers, served, hasConnection: () => true } as never;
+  const handler = metadataHandler(host, new ClusterView(host), new TopicConfigs(host));
+  const named = async () => {
+    const startMs = clock.monotonicMs();
+    const asked = handler({ topics: null } as never, { version: 8, clientId: null, peer: PEER });
+    const { leaderId } = (await clock.settle(Promise.resolve(asked)))!.topics[0].partitions[0];
+    return { leaderId, hasWaited: clock.monotonicMs() - startMs >= 100 };
+  };
+  clock.after(100, () => raft.leader = "b2");
+  assertEquals(await named(), { leaderId: 2, hasWaited: true });
+  raft.leader = null;
+  assertEquals(await named(), { leaderId: 1, hasWaited: true });
+  assertEquals(await named(), { leaderId: 1, hasWaited: false });
+});
+
 Deno.test("a topic that is asked for is made, and named when it has a leader", async () => {
   await KafkaWorld.with(1, (world) =>
     world.client("b1", async (client) => {
