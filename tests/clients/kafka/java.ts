@@ -11,6 +11,7 @@ const PROGRAMS = {
     library: "flink-connector-kafka-5.0.0-2.2.jar",
     options: ["-Xmx700m", "--add-opens=java.base/java.util=ALL-UNNAMED"],
   },
+  spring: { library: "spring-kafka-4.2.0.jar", options: ["-Xmx256m"] },
 } as const;
 
 async function run(command: string, ...args: string[]): Promise<boolean> {

@@ -1,0 +1,131 @@
+/** Programs that only `deno task kafka` starts, each on a cluster that loses a broker by kill -9. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { join } from "@std/path";
+import { eventually, type Harness, type Running, withHarness } from "../../../e2e/harness.ts";
+import { numberedLines, QueueCluster } from "../../../e2e/queue_cluster.ts";
+import { findJavaPrograms } from "../java.ts";
+
+const PATIENCE_MS = 120_000;
+const PLATFORMATIC = "npm:@platformatic/kafka@2.15.0";
+
+const java = await findJavaPrograms();
+const spring = await findJavaPrograms("spring");
+
+interface Scene {
+  readonly harness: Harness;
+  readonly cluster: QueueCluster;
+  readonly servers: string;
+  readonly start: (...words: readonly string[]) => Running;
+  readonly produce: (topic: string, lines: readonly string[]) => Promise<unknown>;
+}
+
+function test(name: string, needed: unknown, run: (scene: Scene) => Promise<void>): void {
+  const fn = () =>
+    withHarness(async (harness) => {
+      const cluster = new QueueCluster(harness, { managers: 1 });
+      await cluster.ready();
+      await run({
+        harness,
+        cluster,
+        servers: cluster.brokers.map(({ address }) => address).join(","),
+        start: (program, ...args) => harness.startCommand(program, ...args),
+        produce: (topic, lines) => cluster.done(["produce", topic], lines.join("\n") + "\n"),
+      });
+    });
+  Deno.test({ name, ignore: needed === null, fn });
+}
+
+/** Waits until each of `wanted` is among what the programs have printed; gives all of that. */
+async function printed(programs: readonly Running[], wanted: readonly string[]): Promise<string[]> {
+  const lines = () => programs.flatMap((one) => one.lines("stdout"));
+  const hasEnded = () => programs.some(({ exited }) => exited);
+  const errors = () => programs.map((one) => one.text("stderr").slice(-3_000)).join("\n");
+  await eventually(`${wanted.length} lines`, () => {
+    const missing = new Set(wanted).difference(new Set(lines()));
+    if (missing.size === 0 || hasEnded()) return true;
+    throw new Error(`${missing.size} are missing, such as ${[...missing][0]}\n${errors()}`);
+  }, PATIENCE_MS);
+  assert(!hasEnded(), errors());
+  return lines();
+}
+
+test("Spring Boot makes its topics, retries, and ships each order once", spring, async (scene) => {
+  const { cluster, servers, start, produce } = scene;
+  const settings = [`bootstrap-servers=${servers}`, "consumer.auto-offset-reset=earliest"];
+  const shop = start(...spring!, "shop.Shop", ...settings.map((one) => `--spring.kafka.${one}`));
+  await shop.line("stdout", /Started Shop/, { patienceMs: PATIENCE_MS });
+  const { partitions } = await cluster.status();
+  const count = (name: string) => partitions.filter(({ topic }) => topic === name).length;
+  assertEquals(["orders", "shipped", "orders-retry", "orders-dlt"].map(count), [3, 5, 1, 1]);
+  assertMatch(await cluster.done(["topic", "describe", "shipped", "--json"]), /compact/);
+  const orders = numberedLines(0, 200);
+  await produce("orders", [...orders.slice(0, 100), "bad 1"]);
+  await printed([shop], ["dead bad 1"]);
+  await produce("orders", [...orders.slice(100), "bad 2"]);
+  await (await cluster.leader("orders")).process.kill();
+  const lines = await printed([shop], ["dead bad 2"]);
+  assertEquals(lines.filter((line) => line === "trying bad 2").length, 3);
+  const shipped = await eventually("all orders to be shipped", async () => {
+    const found = (await cluster.done(["consume", "shipped"])).trimEnd().split("\n");
+    return new Set(found).size === orders.length ? found : null;
+  }, PATIENCE_MS);
+  assertEquals(shipped.sort(), orders.sort());
+});
+
+test("KafkaShareConsumer accepts, releases and rejects", java, async (scene) => {
+  const { cluster, servers, start, produce } = scene;
+  await cluster.createTopic("t", 3);
+  const members = [1, 2].map(() => start(...java!, "Subscriber", servers, "share", "t"));
+  // A share group begins at the end of each partition, when its first member has come.
+  await eventually("both members to get messages", async () => {
+    await produce("t", ["hello", "hello", "hello"]);
+    return members.every((one) => one.lines("stdout").length > 0) || null;
+  }, PATIENCE_MS);
+  const first = numberedLines(0, 300);
+  await produce("t", [...first, "again", "never"]);
+  await printed(members, [...first.map((line) => `${line} 1`), "again 2", "never 1"]);
+  await (await cluster.leader("t")).process.kill();
+  const later = numberedLines(300, 300);
+  await produce("t", later);
+  const values = await eventually("the later messages", () => {
+    const seen = members.flatMap((one) => one.lines("stdout")).map((line) => line.slice(0, -2));
+    return later.every((line) => seen.includes(line)) ? seen : null;
+  }, PATIENCE_MS);
+  const expected = [...first, ...later, "again", "again", "never"];
+  assertEquals(values.filter((value) => value !== "hello").sort(), expected.sort());
+});
+
+test("a pattern of RE2 finds new topics, whichever broker was killed", java, async (scene) => {
+  const { cluster, servers, start, produce } = scene;
+  await cluster.createTopic("other");
+  await produce("other", ["not for it"]);
+  const consumer = start(...java!, "Subscriber", servers, "pattern", "logs-\\d+");
+  const sent: string[] = [];
+  for (const [at, broker] of cluster.brokers.entries()) {
+    await cluster.createTopic(`logs-${at}`, 2);
+    await broker.process.kill();
+    const lines = numberedLines(sent.length, 100);
+    sent.push(...lines);
+    await produce(`logs-${at}`, lines);
+    assertEquals((await printed([consumer], sent)).sort(), sent.toSorted());
+    cluster.restart(broker);
+    await cluster.ready();
+    await cluster.allOk();
+  }
+});
+
+for (const protocol of ["classic", "consumer"]) {
+  test(`@platformatic/kafka gets each message once (${protocol})`, PLATFORMATIC, async (scene) => {
+    const { cluster, servers, start } = scene;
+    const source = join(import.meta.dirname!, "platformatic.ts");
+    const deno = [Deno.execPath(), "run", "-A", "--no-check", "--no-lock"];
+    const program = start(...deno, source, PLATFORMATIC, servers, protocol);
+    const lines = numberedLines(0, 200);
+    await program.write(lines.slice(0, 100).join("\n") + "\n");
+    await printed([program], lines.slice(0, 100));
+    await (await cluster.leader("t")).process.kill();
+    await program.write(lines.slice(100).join("\n") + "\n");
+    assertEquals((await printed([program], lines)).sort(), lines.sort());
+  });
+}

@@ -1,0 +1,109 @@
+/**
+ * Starts Kafka's programs and the clients' own tests against trilog, and writes the table of
+ * docs/kafka.md. A program that cannot be had is named, and its row stays as it is.
+ *
+ *     deno task kafka                    all rows
+ *     deno task kafka spring franz-go    these
+ */
+
+import { join } from "@std/path";
+import { binary } from "../../../e2e/harness.ts";
+import { markdownTable, readReadmeTable, writeReadmeTable } from "../../../readme_table.ts";
+import { reasonFor } from "../suites/reasons.ts";
+import { runSuite, type SuiteName, suites } from "../suites/run.ts";
+import { execute } from "../suites/suite.ts";
+import { compareSpeed } from "./speed.ts";
+
+const ROOT = join(import.meta.dirname!, "../../../..");
+const PAGE = join(ROOT, "docs/kafka.md");
+
+/** Null: it cannot be run here. */
+type Result = { readonly text: string; readonly isGood: boolean } | null;
+
+interface Row {
+  readonly title: string;
+  run(): Promise<Result>;
+}
+
+/** A row that is good where these tests of these files in tests/clients pass. */
+function tested(title: string, pattern: string, ...files: string[]): Row {
+  const run = async () => {
+    const paths = files.map((file) => join("tests/clients", file));
+    const words = [
+      Deno.execPath(),
+      "test",
+      "-A",
+      "--no-check",
+      "--filter",
+      `/${pattern}/`,
+      ...paths,
+    ];
+    const { success, printed } = await execute(words, { cwd: ROOT, env: { NO_COLOR: "1" } });
+    console.log(printed);
+    if (success && / \d+ ignored/.test(printed)) return null;
+    const isGood = success && /^ok \| [1-9]/m.test(printed);
+    return { text: isGood ? "works" : "fails", isGood };
+  };
+  return { title, run };
+}
+
+/** A row that is good where each test that fails has a reason in `reasons.ts`. */
+function ofSuite(name: SuiteName, client: string, more = ""): Row {
+  const run = async () => {
+    const outcomes = await runSuite(name);
+    if (outcomes === null) return null;
+    const ran = Object.entries(outcomes).filter(([, outcome]) => outcome !== "skipped");
+    const failed = ran.filter(([, outcome]) => outcome === "failed").map(([test]) => test);
+    for (const test of failed) console.log(`${test}: ${reasonFor(name, test) ?? "NO REASON"}`);
+    const strange = failed.filter((test) => reasonFor(name, test) === null).length;
+    const counts = `${ran.length - failed.length} of ${ran.length} pass`;
+    const text = strange === 0 ? counts : `${counts}; ${strange} fail without a reason`;
+    return { text, isGood: strange === 0 };
+  };
+  return { title: `tests of ${client} ${suites[name].version}${more}`, run };
+}
+
+const [JAVA, ONCE] = ["kafka_java_test.ts", "kafka_transactions_test.ts"];
+const CHECKS = "kafka/programs/checks.ts";
+
+const rows: Readonly<Record<string, Row>> = {
+  "tools": tested("the 29 tools above, of 31", "tools", "kafka_tools_test.ts"),
+  "streams": tested("Streams: windows, lost state, `exactly_once_v2`", "Streams", JAVA, ONCE),
+  "connect": tested("Connect, distributed; its worker killed", "Connect", JAVA),
+  "spring": tested("Spring Boot 4.2: `TopicBuilder`, retry topics", "Spring", CHECKS),
+  "flink": tested("Flink 2.2: exactly-once sink", "Flink", ONCE),
+  "share": tested("`KafkaShareConsumer`", "KafkaShareConsumer", CHECKS),
+  "consumer": tested("`group.protocol=consumer`, patterns", "servers divide|RE2", JAVA, CHECKS),
+  "platformatic": tested("@platformatic/kafka 2.15", "platformatic", CHECKS),
+  "franz-go": ofSuite("franz-go", "franz-go"),
+  "kafka-go": ofSuite("kafka-go", "kafka-go"),
+  "librdkafka": ofSuite("librdkafka", "librdkafka"),
+  "librdkafka-share": ofSuite("librdkafka-share", "librdkafka", ": share consumer"),
+  "speed": {
+    title: "Java's producer, 100 B, two cores",
+    async run() {
+      const text = await compareSpeed();
+      return text === null ? null : { text, isGood: true };
+    },
+  },
+};
+
+async function write(title: string, text: string): Promise<void> {
+  const known = new Map(readReadmeTable("programs", PAGE).map(([title, text]) => [title, text]));
+  known.set(title, text);
+  const cells = Object.values(rows).map(({ title }) => [title, known.get(title) ?? "not run"]);
+  await writeReadmeTable("programs", markdownTable(["program", "result"], cells), PAGE);
+}
+
+if (Deno.args.some((name) => !Object.hasOwn(rows, name))) {
+  console.error(`usage: deno task kafka [ROW...], of ${Object.keys(rows).join(", ")}`);
+  Deno.exit(2);
+}
+await binary();
+for (const name of Deno.args.length > 0 ? Deno.args : Object.keys(rows)) {
+  const { title, run } = rows[name];
+  const result = await run();
+  console.log(`${title}: ${result?.text ?? "skipped"}`);
+  if (result !== null) await write(title, result.text);
+  if (result?.isGood === false) Deno.exitCode = 1;
+}

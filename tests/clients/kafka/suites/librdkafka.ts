@@ -1,0 +1,74 @@
+/** The tests of librdkafka that need a broker, from the package in which its makers publish it on npm. */
+
+import { existsSync } from "@std/fs";
+import { join } from "@std/path";
+import { QueueCluster } from "../../../e2e/queue_cluster.ts";
+import { execute, PLACE, required, type Suite, type Verdict } from "./suite.ts";
+
+const PACKAGE = "@confluentinc/kafka-javascript@1.11.1";
+const VERSION = "2.16.0";
+const ROOT = join(PLACE, `librdkafka-${VERSION}`);
+const SOURCES = join(ROOT, "package/deps/librdkafka");
+const TESTS = join(SOURCES, "tests");
+/** Most of them wait for timeouts. */
+const AT_ONCE = 32;
+const LONGEST_MS = 900_000;
+
+async function build(): Promise<void> {
+  if (existsSync(join(TESTS, "test-runner"))) return;
+  Deno.mkdirSync(ROOT, { recursive: true });
+  const archive = (await required(["npm", "pack", "--silent", PACKAGE], ROOT)).trim();
+  await required(["tar", "xzf", archive], ROOT);
+  const without = ["optimization", "curl", "gssapi", "debug-symbols"];
+  await required(["./configure", ...without.map((part) => `--disable-${part}`)], SOURCES);
+  await required(["make", "libs"], SOURCES);
+  await required(["make", "build"], TESTS);
+}
+
+/** Those with a broker, the last first: they take longest. */
+function names(): string[] {
+  const table = Deno.readTextFileSync(join(TESTS, "test.c"));
+  return [...table.matchAll(/_TEST\((\d{4}_\w+),\s*([^,)]*)/g)]
+    .filter(([, name, flags]) => !/LOCAL|MANUAL|KNOWN_ISSUE\b/.test(flags) && !/_mock$/.test(name))
+    .map(([, name]) => name).reverse();
+}
+
+function verdictOf(test: string, printed: string): Verdict {
+  const state = new RegExp(` ${test} +\\| +(PASSED|SKIPPED) `).exec(printed)?.[1];
+  const outcome = state === "PASSED" ? "passed" : state === "SKIPPED" ? "skipped" : "failed";
+  return { test, outcome, printed };
+}
+
+/** `part`: matches the names of its tests. `protocol`: that of its consumers' groups. */
+export function librdkafka(part: RegExp, protocol: "classic" | "consumer"): Suite {
+  return {
+    version: VERSION,
+    needs: { npm: ["--version"], make: ["--version"], "g++": ["--version"] },
+    build,
+    atOnce: AT_ONCE,
+    async prepare(harness, only) {
+      const cluster = new QueueCluster(harness, { managers: 1 });
+      await cluster.ready();
+      const settings = join(harness.temporaryDirectory(), "test.conf");
+      const servers = cluster.brokers.map(({ address }) => address).join(",");
+      Deno.writeTextFileSync(settings, `bootstrap.servers=${servers}\ntest.timeout.multiplier=3\n`);
+      // Its runner chooses tests by their numbers.
+      const tests = Map.groupBy(
+        names().filter((test) => part.test(test) && only.test(test)),
+        (test) => test.slice(0, 4),
+      );
+      return [...tests.keys()].map((number) => async () => {
+        const env = {
+          TESTS: number,
+          TEST_KAFKA_VERSION: "4.4.0",
+          TEST_CONSUMER_GROUP_PROTOCOL: protocol,
+          RDKAFKA_TEST_CONF: settings,
+          LD_LIBRARY_PATH: "../src:../src-cpp",
+        };
+        const words = [join(TESTS, "test-runner"), "-L", "-p1"];
+        const { printed } = await execute(words, { cwd: TESTS, env, longestMs: LONGEST_MS });
+        return tests.get(number)!.map((test) => verdictOf(test, printed));
+      });
+    },
+  };
+}

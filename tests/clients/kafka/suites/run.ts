@@ -1,0 +1,72 @@
+/**
+ * Runs a client's own tests against trilog. They dial addresses that stand in their text, so they
+ * get a network of their own, in which nothing else listens. What each test printed is kept in
+ * dist/kafka-suites/SUITE.
+ *
+ *     deno run -A tests/clients/kafka/suites/run.ts kafka-go Reader     the tests that match
+ */
+
+import { join } from "@std/path";
+import { binary, withHarness } from "../../../e2e/harness.ts";
+import { findProgram } from "../../../programs.ts";
+import { franzGo, kafkaGo } from "./go.ts";
+import { librdkafka } from "./librdkafka.ts";
+import { PLACE, type Suite, type Verdict } from "./suite.ts";
+
+export const suites = {
+  "franz-go": franzGo,
+  "kafka-go": kafkaGo,
+  "librdkafka": librdkafka(/^(?!.*share_consumer)/, "classic"),
+  "librdkafka-share": librdkafka(/share_consumer/, "classic"),
+  "librdkafka-848": librdkafka(/subscribe|cgrp|_group|offset_commit|commit_rebalance/, "consumer"),
+} as const satisfies Record<string, Suite>;
+export type SuiteName = keyof typeof suites;
+
+export type Outcomes = Readonly<Record<string, Verdict["outcome"]>>;
+
+const INSIDE = "--inside";
+const ISOLATED = ["-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
+
+/** By test; null, after a line that says what is missing, where this machine cannot run them. */
+export async function runSuite(name: SuiteName, only = ""): Promise<Outcomes | null> {
+  const unshare = findProgram("unshare -rn, with ip", ["unshare"], [...ISOLATED, "true"]);
+  const needed = Object.entries(suites[name].needs)
+    .map(([program, probe]) => findProgram(program, [program], probe));
+  if (unshare === null || needed.includes(null)) return null;
+  Deno.mkdirSync(join(PLACE, name), { recursive: true });
+  await suites[name].build();
+  await binary();
+  const self = [Deno.execPath(), "run", "-A", "--no-check", import.meta.filename!];
+  const args = [...ISOLATED, ...self, name, only, INSIDE];
+  const { success, stdout } = await new Deno.Command(unshare, { args, stderr: "inherit" }).output();
+  if (!success) throw new Error(`Cannot run the tests of ${name}: see above`);
+  return JSON.parse(new TextDecoder().decode(stdout));
+}
+
+function runInside(name: SuiteName, only: string): Promise<void> {
+  return withHarness(async (harness) => {
+    const left = await suites[name].prepare(harness, new RegExp(only));
+    const outcomes: Record<string, Verdict["outcome"]> = {};
+    const runNext = async () => {
+      for (let run = left.shift(); run !== undefined; run = left.shift()) {
+        for (const { test, outcome, printed } of await run()) {
+          Deno.writeTextFileSync(join(PLACE, name, `${test}.log`), printed);
+          console.error(`${outcome} ${test}`);
+          outcomes[test] = outcome;
+        }
+      }
+    };
+    await Promise.all(Array.from({ length: suites[name].atOnce }, runNext));
+    console.log(JSON.stringify(outcomes));
+  });
+}
+
+if (import.meta.main) {
+  const [name, only = "", where] = Deno.args as [SuiteName, string?, string?];
+  if (!Object.hasOwn(suites, name)) {
+    console.error(`usage: run.ts ${Object.keys(suites).join("|")} [PATTERN]`);
+    Deno.exit(2);
+  }
+  if (where === INSIDE) await runInside(name, only);
+  else await runSuite(name, only);
+}
