@@ -131,6 +131,12 @@ async function offsetsOf(
       signal,
     ),
   }), signal);
+  // Clients ask again where the group says so; the same word of a partition ends their programs.
+  const { coordinatorLoadInProgress: later } = kafkaError;
+  const isLoading = found.some(({ partitions }) =>
+    partitions.some((one) => one.errorCode === later)
+  );
+  if (isLoading) return { errorCode: later, topics: found };
   if (wanted !== null) return { errorCode, topics: found };
   const kept = found.map(({ name, partitions }) => ({
     name,

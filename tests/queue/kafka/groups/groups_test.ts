@@ -213,6 +213,7 @@ Deno.test("hundreds of partitions without a leader do not hold up a member for l
     const codes = commit.topics[0].partitions.map(({ errorCode }) => errorCode);
     assertEquals([codes[0], codes.at(-1)], [14, 0]);
     assertEquals(fetched.topics[0].partitions.at(-1)?.committedOffset, 7);
+    assertEquals(fetched.errorCode, 14, "only the group's code has clients ask again");
   });
 });
 
