@@ -49,10 +49,20 @@ export function checkBatch(partition: ServedPartition, batch: Uint8Array): Batch
 /** A partition that keeps the last message of each key takes none without one. */
 export function requireKeys({ compaction, label }: ServedPartition, batch: Uint8Array): void {
   if (compaction() === null) return;
+  const places: number[] = [];
+  let at = 0;
   for (const { key } of recordsAsStored(batch)) {
-    if (key !== null) continue;
+    if (key === null) places.push(at);
+    at += 1;
+  }
+  if (places.length > 0) throw new WithoutKeys(label, places);
+}
+
+export class WithoutKeys extends TrilogError {
+  /** `places`: of those messages in their batch. */
+  constructor(label: string, readonly places: readonly number[]) {
     const state = "a message has no key, and its topic is compacted by key (cleanup.policy)";
-    throw new TrilogError("invalid_batch", `Cannot produce to ${label}: ${state}`);
+    super("invalid_batch", `Cannot produce to ${label}: ${state}`);
   }
 }
 

@@ -6,6 +6,7 @@
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { producerOf } from "../batch/batch_header.ts";
 import { batchOfMessageSet, isMessageSet } from "../batch/message_set.ts";
+import { WithoutKeys } from "../broker/producing.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import { type Handler, type RequestContext, requireRight } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
@@ -15,6 +16,9 @@ import type { KafkaResponse } from "./messages/mod.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
 import { groupOf, type NamedTopic } from "./topic_ids.ts";
 import { obeyTopic } from "./topic_rules.ts";
+
+/** Of the messages for which a batch is refused, so many are named. */
+const MOST_NAMED = 1_000;
 
 type PartitionResponse = KafkaResponse<
   "Produce"
@@ -98,7 +102,9 @@ async function append(
     };
   } catch (thrown) {
     const errorMessage = toTrilogError(thrown).message;
-    return { index, errorCode: kafkaErrorOf(thrown), errorMessage, baseOffset: -1 };
+    const recordErrors = (thrown instanceof WithoutKeys ? thrown.places.slice(0, MOST_NAMED) : [])
+      .map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: "It has no key." }));
+    return { index, errorCode: kafkaErrorOf(thrown), errorMessage, recordErrors, baseOffset: -1 };
   }
 }
 

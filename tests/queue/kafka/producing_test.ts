@@ -1,0 +1,21 @@
+import { assertEquals } from "@std/assert";
+import { utf8 } from "../../../lib/base/bytes.ts";
+import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
+import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { compactionOf } from "../../../lib/queue/protocol/compaction.ts";
+import { KafkaWorld } from "./world.ts";
+
+Deno.test("a compacted topic names the messages of a batch that have no key", async () => {
+  await KafkaWorld.with(1, (world) =>
+    world.client("b1", async (client) => {
+      const policy = { name: "cleanup.policy", value: "compact" };
+      world.brokers.partition("b1")!.compaction = () => compactionOf([policy]);
+      const builder = new BatchBuilder();
+      for (const key of [utf8("a"), null, utf8("b"), null]) builder.add(key, utf8("v"), Date.now());
+      const topicData = [{ name: "g", partitionData: [{ index: 0, records: [builder.finish()] }] }];
+      const { responses } = await client.ask("Produce", 8, { acks: 1, timeoutMs: 1, topicData });
+      const [{ errorCode, recordErrors }] = responses[0].partitionResponses;
+      assertEquals(errorCode, kafkaError.invalidRecord);
+      assertEquals(recordErrors.map(({ batchIndex }) => batchIndex), [1, 3]);
+    }));
+});
