@@ -18,6 +18,7 @@ import { listedBy } from "./groups/mod.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import { type Outcome, outcomeOf } from "./outcomes.ts";
 import { NO_UUID } from "./schema.ts";
+import { changeShareGroup } from "./share_settings.ts";
 
 /** The only epoch: a member may have every partition, so nothing is ever assigned anew. */
 const EPOCH = 1;
@@ -154,7 +155,12 @@ function alterHandler(host: GroupsHost): Handler<"AlterShareGroupOffsets"> {
         offset,
       }))
     );
-    const outcome = await outcomeOf(() => reset(host, groupId, wanted, context));
+    const outcome = await outcomeOf(async () => {
+      if (!mayConsume(context, wanted.map(({ topic }) => topic))) throw noRight(groupId);
+      // A group may be given its offsets before its first member comes.
+      if (ids.size > 0) await changeShareGroup(host, groupId, []);
+      await reset(host, groupId, wanted, context);
+    });
     return {
       ...outcome,
       responses: topics.map(({ topicName, partitions }) => ({
@@ -198,7 +204,6 @@ async function reset(
   }[],
   context: RequestContext,
 ): Promise<void> {
-  if (!mayConsume(context, wanted.map(({ topic }) => topic))) throw noRight(groupId);
   const { workers } = await present(host, groupId, context);
   if (workers.length > 0) throw notEmpty(groupId);
   const places = await Promise.all(wanted.map(async (place) => {
