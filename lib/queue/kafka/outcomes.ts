@@ -24,17 +24,20 @@ export async function outcomeOf(change: () => Promise<unknown>): Promise<Outcome
   }
 }
 
-/** Carries out one change after the other, in the client's order. */
+/** Carries out `atOnce` changes at a time, in the client's order. */
 export async function outcomesOf<Item extends { readonly name: string }>(
   clock: Clock,
   items: readonly Item[],
   change: (item: Item) => Promise<unknown>,
+  atOnce = 1,
 ): Promise<(Outcome & { readonly name: string })[]> {
   const outcomes = [];
   const stretch = new Stretch(clock);
-  for (const item of items) {
+  for (let at = 0; at < items.length; at += atOnce) {
     if (stretch.leftMs <= 0) await stretch.pause();
-    outcomes.push({ name: item.name, ...await outcomeOf(() => change(item)) });
+    const some = items.slice(at, at + atOnce)
+      .map(async (item) => ({ name: item.name, ...await outcomeOf(() => change(item)) }));
+    outcomes.push(...await Promise.all(some));
   }
   return outcomes;
 }

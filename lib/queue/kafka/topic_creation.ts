@@ -14,6 +14,8 @@ import { NO_UUID } from "./schema.ts";
 
 /** Partitions of a topic for which a client names no number. */
 const DEFAULT_PARTITIONS = 4;
+/** Topics of a request that are made side by side: clients give a hundred of them 30 s. */
+const AT_ONCE = 8;
 /** Means "as the server has it by default". */
 const DEFAULT = -1;
 /** From this version on the answer describes new topics. */
@@ -134,7 +136,7 @@ export function createTopicsHandler(host: KafkaHost, view: ClusterView): Handler
       }
       await refuseExisting(view, topic.name);
     };
-    const outcomes = await outcomesOf(host.clock, onceNamed(topics), change);
+    const outcomes = await outcomesOf(host.clock, onceNamed(topics), change, AT_ONCE);
     if (context.version < DESCRIBED_FROM) return { topics: outcomes };
     const asked = new Map(topics.map((topic) => [topic.name, topic]));
     const made = validateOnly ? [] : outcomes.filter(isDone).map(({ name }) => name);
