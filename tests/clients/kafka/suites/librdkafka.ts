@@ -3,6 +3,7 @@
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { QueueCluster } from "../../../e2e/queue_cluster.ts";
+import { findJavaPrograms } from "../java.ts";
 import { execute, PLACE, required, type Suite, type Verdict } from "./suite.ts";
 
 const PACKAGE = "@confluentinc/kafka-javascript@1.11.1";
@@ -11,10 +12,11 @@ const ROOT = join(PLACE, `librdkafka-${VERSION}`);
 const SOURCES = join(ROOT, "package/deps/librdkafka");
 const TESTS = join(SOURCES, "tests");
 /** Most of them wait for timeouts. */
-const AT_ONCE = 32;
+const AT_ONCE = 16;
 const LONGEST_MS = 900_000;
 
 async function build(): Promise<void> {
+  if (await findJavaPrograms() === null) throw new Error("Cannot fetch Kafka's tools: see above");
   if (existsSync(join(TESTS, "test-runner"))) return;
   Deno.mkdirSync(ROOT, { recursive: true });
   const archive = (await required(["npm", "pack", "--silent", PACKAGE], ROOT)).trim();
@@ -33,17 +35,31 @@ function names(): string[] {
     .map(([, name]) => name).reverse();
 }
 
+/** Some tests call Kafka's scripts. */
+async function toolsIn(directory: string): Promise<string> {
+  const java = (await findJavaPrograms())!.map((word) => `'${word}'`).join(" ");
+  Deno.mkdirSync(join(directory, "bin"));
+  for (const [name, tool] of [["topics", "TopicCommand"], ["acls", "AclCommand"]]) {
+    const script = `#!/bin/sh\nexec ${java} org.apache.kafka.tools.${tool} "$@"\n`;
+    Deno.writeTextFileSync(join(directory, `bin/kafka-${name}.sh`), script, { mode: 0o755 });
+  }
+  return directory;
+}
+
 function verdictOf(test: string, printed: string): Verdict {
-  const state = new RegExp(` ${test} +\\| +(PASSED|SKIPPED) `).exec(printed)?.[1];
+  if (!printed.includes(`Running test ${test} =`)) return { test, outcome: "skipped", printed };
+  const state = new RegExp(`= Test ${test} (PASSED|SKIPPED) `).exec(printed)?.[1];
   const outcome = state === "PASSED" ? "passed" : state === "SKIPPED" ? "skipped" : "failed";
   return { test, outcome, printed };
 }
 
-/** `part`: matches the names of its tests. `protocol`: that of its consumers' groups. */
-export function librdkafka(part: RegExp, protocol: "classic" | "consumer"): Suite {
+/** `part`: matches the names of its tests. */
+export function librdkafka(part: RegExp): Suite {
   return {
     version: VERSION,
-    needs: { npm: ["--version"], make: ["--version"], "g++": ["--version"] },
+    needs: Object.fromEntries(
+      ["npm", "make", "g++", "javac", "mvn"].map((name) => [name, ["--version"]]),
+    ),
     build,
     atOnce: AT_ONCE,
     async prepare(harness, only) {
@@ -52,6 +68,7 @@ export function librdkafka(part: RegExp, protocol: "classic" | "consumer"): Suit
       const settings = join(harness.temporaryDirectory(), "test.conf");
       const servers = cluster.brokers.map(({ address }) => address).join(",");
       Deno.writeTextFileSync(settings, `bootstrap.servers=${servers}\ntest.timeout.multiplier=3\n`);
+      const tools = await toolsIn(harness.temporaryDirectory());
       // Its runner chooses tests by their numbers.
       const tests = Map.groupBy(
         names().filter((test) => part.test(test) && only.test(test)),
@@ -60,8 +77,9 @@ export function librdkafka(part: RegExp, protocol: "classic" | "consumer"): Suit
       return [...tests.keys()].map((number) => async () => {
         const env = {
           TESTS: number,
+          KAFKA_PATH: tools,
+          BROKERS: servers,
           TEST_KAFKA_VERSION: "4.4.0",
-          TEST_CONSUMER_GROUP_PROTOCOL: protocol,
           RDKAFKA_TEST_CONF: settings,
           LD_LIBRARY_PATH: "../src:../src-cpp",
         };

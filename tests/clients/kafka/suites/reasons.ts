@@ -5,13 +5,25 @@ import type { SuiteName } from "./run.ts";
 type Reasons = Readonly<Record<string, readonly string[]>>;
 
 const BY_HAND = "It places replicas by hand, which is refused.";
+const NO_USERS = "It sets rights without logging in; a cluster without users has none.";
+const MARKERS = "It counts an offset for the end of each transaction, which takes none here.";
 
 const reasons: Readonly<Record<SuiteName, Reasons>> = {
-  "franz-go": {},
+  "franz-go": {
+    "It wants the topic __consumer_offsets; groups have homes instead.": [
+      "Test848RegexBrokerResolves",
+      "TestConsumeRegex",
+      "TestConsumeRegexShareSkipsInternal",
+    ],
+    "Its idempotent producer sends a batch of more than 1.06 MiB.": [
+      "TestConsumeMaxDecompressBatchBytes",
+      "TestIssueFetchLargerThanBrokerMaxReadBytes",
+    ],
+  },
   "kafka-go": {
     [BY_HAND]: ["TestClientCreatePartitions", "TestClientCreateTopics"],
     "There are no quotas.": ["TestClientAlterClientQuotas"],
-    "It sets rights without logging in; a cluster without users has none.": [
+    [NO_USERS]: [
       "TestClientCreateACLs",
       "TestClientDeleteACLs",
       "TestClientDescribeACLs",
@@ -32,9 +44,21 @@ const reasons: Readonly<Record<SuiteName, Reasons>> = {
     ],
     "Its own helper getOffsets calls a function that is nil.": ["TestReaderConsumerGroup"],
   },
-  "librdkafka": {},
-  "librdkafka-share": {},
-  "librdkafka-848": {},
+  "librdkafka": {
+    [BY_HAND]: ["0081_admin"],
+    [NO_USERS]: ["0109_auto_create_topics", "0115_producer_auth", "0119_consumer_auth"],
+    [MARKERS]: ["0061_consumer_lag"],
+    "It wants a leader's epoch back with a committed offset; groups keep none.": [
+      "0103_transactions",
+    ],
+  },
+  "librdkafka-share": {
+    [MARKERS]: ["0177_share_consumer_transactions"],
+    "An answer may exceed fetch.max.bytes by one message.": [
+      "0171_share_consumer_consume",
+      "0180_share_consumer_config",
+    ],
+  },
 };
 
 /** Null where it should pass. */

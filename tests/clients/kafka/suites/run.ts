@@ -16,9 +16,8 @@ import { PLACE, type Suite, type Verdict } from "./suite.ts";
 export const suites = {
   "franz-go": franzGo,
   "kafka-go": kafkaGo,
-  "librdkafka": librdkafka(/^(?!.*share_consumer)/, "classic"),
-  "librdkafka-share": librdkafka(/share_consumer/, "classic"),
-  "librdkafka-848": librdkafka(/subscribe|cgrp|_group|offset_commit|commit_rebalance/, "consumer"),
+  "librdkafka": librdkafka(/^(?!.*share_consumer)/),
+  "librdkafka-share": librdkafka(/share_consumer/),
 } as const satisfies Record<string, Suite>;
 export type SuiteName = keyof typeof suites;
 
