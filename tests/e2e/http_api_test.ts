@@ -106,6 +106,10 @@ Deno.test("the servers are shown, and metrics count what happened", async () => 
     for (let at = 0; at < 5; at += 1) {
       await client.done("POST /producer/produce", { topic, producer_id, message: `${at}` });
     }
+    // The homes of groups come some seconds after the start, and are shown nowhere here.
+    await eventually("the homes of groups", async () => {
+      return (await cluster.status()).partitions.length > 1 || null;
+    });
     const writer = await cluster.leadingManager();
     for (const manager of managers) {
       const status = await done(manager, "GET /managers");

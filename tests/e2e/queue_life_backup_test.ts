@@ -119,7 +119,8 @@ Deno.test("without data only topics are restored, and a damaged backup is refuse
     assertEquals(await cluster.done(["topic", "list"]), "");
     await cluster.done(["cluster", "restore", file]);
     await cluster.allOk();
-    assertEquals((await cluster.status()).partitions.length, 3);
+    const { partitions } = await cluster.status();
+    assertEquals(partitions.filter(({ topic }) => topic === "t").length, 3);
     assertEquals(await cluster.done(["consume", "t"]), "");
     const nowhere = await cluster.run(["cluster", "backup", "/no/such/place"]);
     assertEquals([nowhere.code, existsSync("/no/such/place")], [1, false]);

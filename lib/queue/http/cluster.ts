@@ -5,6 +5,7 @@ import {
   type ClusterStatus,
   clusterStatusMethod,
   drainBrokerMethod,
+  HOMES_TOPIC,
   type ManagerStatus,
   removeBrokerMethod,
 } from "../protocol/mod.ts";
@@ -67,8 +68,11 @@ async function statusOf(queue: Queue, { parameters, leftMs }: Exchange): Promise
 
 function brokerFields(broker: BrokerStatus, { partitions }: ClusterStatus): JsonFields {
   const { id, address, rack, alive, draining, held, lastHeartbeatMs, replicaId } = broker;
+  // Only topics that `GET /topics` lists.
   const names = (list: ClusterStatus["partitions"]) =>
-    list.map(({ topic, partition }) => `${topic}/${partition}`);
+    list.filter(({ topic }) => topic !== HOMES_TOPIC).map(({ topic, partition }) =>
+      `${topic}/${partition}`
+    );
   return {
     id,
     address,
