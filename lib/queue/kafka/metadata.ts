@@ -12,6 +12,7 @@ import type { KafkaHost } from "./host.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import { forParts, Stretch } from "./parts.ts";
+import { NO_UUID } from "./schema.ts";
 
 /** Time for new partitions to find their leaders. */
 const ELECTION_MS = 5_000;
@@ -83,12 +84,17 @@ function namesOf(
   seen: readonly string[],
 ): string[] | null {
   if (topics === null || (version === 0 && topics.length === 0)) return null;
-  return [...new Set([...topics.flatMap(({ name }) => name ?? []), ...seen])];
+  return [...new Set([...topics.flatMap((topic) => isById(topic) ? [] : topic.name!), ...seen])];
+}
+
+/** Java sends an empty name with an id. */
+function isById({ name, topicId }: { readonly name: string | null; readonly topicId: string }) {
+  return name === null || (name === "" && topicId !== NO_UUID);
 }
 
 /** Of the topics that are asked for by id. */
 function idsOf({ topics }: KafkaRequest<"Metadata">): string[] {
-  const nameless = topics?.filter(({ name }) => name === null) ?? [];
+  const nameless = topics?.filter(isById) ?? [];
   return [...new Set(nameless.map(({ topicId }) => topicId))];
 }
 

@@ -77,6 +77,8 @@ Deno.test("a topic that is made again has another id, and the old one finds noth
     };
     assertEquals(await codes(topicId), [[kafkaError.unknownTopicId, null]]);
     assertEquals(await codes(again.topicId), [[kafkaError.none, "t"]]);
+    const asJava = await client.ask("Metadata", 12, named("", again.topicId));
+    assertEquals(asJava.topics.map(({ name }) => name), ["t"]);
     assertEquals(await produce(client, [topicId, again.topicId], [batchOf(1)]), [
       [topicId, kafkaError.notLeaderOrFollower],
       [again.topicId, 0],
