@@ -121,6 +121,7 @@ class Sharing {
     const group = storedGroupName(session.groupId);
     if (group === null || session.leaseMs === null) return;
     const results = takeLapsed(session, Infinity).map((one) => resultOf(one, "retry"));
+    results.push(...session.unsent);
     const { signal } = new AbortController();
     const context = { version: 0, clientId: null, peer: { ...peer, signal } };
     await this.ask(session, group, { ...NO_JOBS, results, held: [] }, context);
@@ -197,7 +198,7 @@ class Sharing {
     const nowMs = this.host.clock.monotonicMs();
     const results = takeLapsed(session, nowMs).map((one) => resultOf(one, "retry"));
     const { codes, finished, renewed } = judge(session, request.topics, nowMs);
-    results.push(...finished);
+    results.push(...finished, ...session.unsent.splice(0));
     const isOver = request.shareSessionEpoch === CLOSE;
     if (isOver) {
       results.push(...takeLapsed(session, Infinity).map((one) => resultOf(one, "release")));
@@ -213,8 +214,7 @@ class Sharing {
       }
       await this.ask(session, group, { ...NO_JOBS, results, held }, context);
     } catch (thrown) {
-      // The home would keep them for a worker that lives.
-      session.isUnsure = true;
+      session.unsent.push(...results);
       for (const key of codes.keys()) codes.set(key, kafkaErrorOf(thrown));
     }
     return codes;
@@ -235,7 +235,7 @@ class Sharing {
       );
     const work = {
       results: [],
-      held: session.isUnsure ? all() : null,
+      held: session.isUnsure ? [...all(), ...session.unsent] : null,
       turn: session.turn,
       room: Math.min(maxRecords, MOST_RECORDS),
       roomBytes: Math.min(maxBytes, MOST_BYTES),

@@ -3,7 +3,7 @@
  * messages that it was given and has not acknowledged. It ends with the connection.
  */
 
-import type { Delivery } from "../protocol/work.ts";
+import type { Delivery, WorkResult } from "../protocol/work.ts";
 import type { KafkaPeer } from "./dispatcher.ts";
 import { kafkaError } from "./error_codes.ts";
 
@@ -28,6 +28,8 @@ export interface ShareSession {
   turn: number;
   /** An answer with messages may have got lost. */
   isUnsure: boolean;
+  /** What the home has not confirmed; it is said again. */
+  readonly unsent: WorkResult[];
   /** How long it may keep a message; null before the home has answered. */
   leaseMs: number | null;
   /** By topic id. */
@@ -87,7 +89,14 @@ export class ShareSessions {
       if (session === undefined && sessions.size >= MOST_SESSIONS) sessions.delete(oldest);
       // A member that begins anew keeps the messages that it has.
       const kept = session ??
-        { worker: this.newWorker(), turn: 0, isUnsure: false, leaseMs: null, acquired: new Map() };
+        {
+          worker: this.newWorker(),
+          turn: 0,
+          isUnsure: false,
+          leaseMs: null,
+          unsent: [],
+          acquired: new Map(),
+        };
       const opened: ShareSession = {
         ...kept,
         groupId: groupId ?? "",

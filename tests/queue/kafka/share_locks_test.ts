@@ -114,3 +114,15 @@ Deno.test("a member hears that the topic of its message was deleted", async () =
   topics.clear();
   assertEquals(await fetch(ACCEPT), [kafkaError.unknownTopicId, null]);
 });
+
+Deno.test("an acknowledgement that the home has missed is said again", async () => {
+  const { member, world } = await shareWorld();
+  const { fetch } = member("a");
+  await fetch();
+  world.fault = () => "lost";
+  assertEquals(await fetch(ACCEPT), [kafkaError.requestTimedOut, null]);
+  world.fault = () => "none";
+  assertEquals(await fetch(), [0, null]);
+  await world.run(31_000);
+  assertEquals(await member("b").fetch(), [0, null]);
+});
