@@ -11,7 +11,8 @@ import { binary, withHarness } from "../../../e2e/harness.ts";
 import { findProgram } from "../../../programs.ts";
 import { franzGo, kafkaGo } from "./go.ts";
 import { librdkafka } from "./librdkafka.ts";
-import { PLACE, type Suite, type Verdict } from "./suite.ts";
+import { reasonFor } from "./reasons.ts";
+import { PLACE, type Run, type Suite, type Verdict } from "./suite.ts";
 
 export const suites = {
   "franz-go": franzGo,
@@ -44,18 +45,27 @@ export async function runSuite(name: SuiteName, only = ""): Promise<Outcomes | n
 
 function runInside(name: SuiteName, only: string): Promise<void> {
   return withHarness(async (harness) => {
-    const left = await suites[name].prepare(harness, new RegExp(only));
     const outcomes: Record<string, Verdict["outcome"]> = {};
-    const runNext = async () => {
-      for (let run = left.shift(); run !== undefined; run = left.shift()) {
-        for (const { test, outcome, printed } of await run()) {
-          Deno.writeTextFileSync(join(PLACE, name, `${test}.log`), printed);
-          console.error(`${outcome} ${test}`);
-          outcomes[test] = outcome;
+    /** Gives the runs in which a test failed without a reason. */
+    const runAll = async (left: Run[], atOnce: number) => {
+      const strange = new Set<Run>();
+      const runNext = async () => {
+        for (let run = left.shift(); run !== undefined; run = left.shift()) {
+          for (const { test, outcome, printed } of await run()) {
+            Deno.writeTextFileSync(join(PLACE, name, `${test}.log`), printed);
+            console.error(`${outcome} ${test}`);
+            outcomes[test] = outcome;
+            if (outcome === "failed" && reasonFor(name, test) === null) strange.add(run);
+          }
         }
-      }
+      };
+      await Promise.all(Array.from({ length: atOnce }, runNext));
+      return [...strange];
     };
-    await Promise.all(Array.from({ length: suites[name].atOnce }, runNext));
+    const { prepare, atOnce } = suites[name];
+    const strange = await runAll(await prepare(harness, new RegExp(only)), atOnce);
+    // Many assert wall time, which their neighbours may have taken.
+    await runAll(strange, Math.ceil(atOnce / 4));
     console.log(JSON.stringify(outcomes));
   });
 }

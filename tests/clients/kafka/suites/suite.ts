@@ -12,6 +12,8 @@ export interface Verdict {
   readonly printed: string;
 }
 
+export type Run = () => Promise<readonly Verdict[]>;
+
 export interface Suite {
   readonly version: string;
   /** Programs without which it cannot be built. */
@@ -24,7 +26,7 @@ export interface Suite {
    * Starts servers, and gives runs for the tests whose names match. Each is a process: a test that
    * hangs or panics takes no other with it.
    */
-  prepare(harness: Harness, only: RegExp): Promise<(() => Promise<readonly Verdict[]>)[]>;
+  prepare(harness: Harness, only: RegExp): Promise<Run[]>;
 }
 
 export interface Execution {
