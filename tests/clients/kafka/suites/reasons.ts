@@ -1,14 +1,12 @@
 /** Why tests of the clients' own suites fail against trilog: by suite, each reason with its tests. */
 
-import type { SuiteName } from "./run.ts";
-
 type Reasons = Readonly<Record<string, readonly string[]>>;
 
 const BY_HAND = "It places replicas by hand, which is refused.";
 const NO_USERS = "It sets rights without logging in; a cluster without users has none.";
 const MARKERS = "It counts an offset for the end of each transaction, which takes none here.";
 
-const reasons: Readonly<Record<SuiteName, Reasons>> = {
+const reasons: Readonly<Record<string, Reasons>> = {
   "franz-go": {
     "It wants the topic __consumer_offsets; groups have homes instead.": [
       "Test848RegexBrokerResolves",
@@ -66,6 +64,7 @@ const reasons: Readonly<Record<SuiteName, Reasons>> = {
 };
 
 /** Null where it should pass. */
-export function reasonFor(suite: SuiteName, test: string): string | null {
-  return Object.entries(reasons[suite]).find(([, tests]) => tests.includes(test))?.[0] ?? null;
+export function reasonFor(suite: string, test: string): string | null {
+  return Object.entries(reasons[suite] ?? {}).find(([, tests]) => tests.includes(test))?.[0] ??
+    null;
 }
