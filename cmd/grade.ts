@@ -25,7 +25,8 @@ export const command = defineCommand({
   flags: {
     assignment: { type: "list", help: "election, log, ... (default: all that were begun)" },
     seeds: { type: "integer", min: 1, max: 10_000, default: "5", help: "runs of each scenario" },
-    limit: { type: "duration", default: "60s", help: "longest time without an answer" },
+    limit: { type: "duration", default: "30s", help: "longest time for one run of a scenario" },
+    total: { type: "duration", default: "10m", help: "longest time for one submission" },
     out: { type: "path", default: "grades", help: "folder for the results" },
     pseudonyms: { type: "boolean", help: "numbers in place of names; names.csv has both" },
     handOut: { type: "boolean", help: "write the files that students begin with" },
@@ -37,7 +38,7 @@ export const command = defineCommand({
       return exitStatus.done;
     }
     const { assignment: assignments = [], seeds, limit: limitMs, out, pseudonyms = false } = flags;
-    const options = { folder, assignments, seeds, limitMs, out, pseudonyms };
+    const options = { folder, assignments, seeds, limitMs, totalMs: flags.total, out, pseudonyms };
     const graded = await grade(options, async (one) => {
       const first = one.marks.find(({ passed }) => !passed);
       const why = first === undefined

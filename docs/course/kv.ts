@@ -1,6 +1,6 @@
 /**
- * Your key-value service on a Raft server. Copy this file and fill it in; README.md beside it has
- * the assignment. Requests and answers are JSON in UTF-8.
+ * Your key-value service on a Raft server. Fill it in; `trilog grade . --assignment key-value`
+ * plays its scenarios. Requests and answers are JSON in UTF-8.
  */
 
 import type { ApplyMessage, Clock, Persister, RaftServer } from "./trilog.d.ts";

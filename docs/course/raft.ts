@@ -1,5 +1,6 @@
 /**
- * Your Raft. Copy this file and fill it in; README.md beside it has the assignments.
+ * Your Raft. Fill it in; `trilog grade . --assignment election` plays the first scenarios, and
+ * docs/course/README.md of trilog has all assignments.
  *
  * Take time from `options.clock` and randomness from `options.random` only. Then a minute of your
  * servers passes in milliseconds, and a seed that fails once fails always.

@@ -64,12 +64,16 @@ export class Fleet {
       return recorder?.watched(end, id, other) ?? end;
     });
     recorder?.started(id);
-    const raft = implementation.make(peers, id, this.persister(id), (message) => {
+    const given = <T extends object>(thing: T) => recorder?.used(thing, id) ?? thing;
+    const raft = implementation.make(peers.map(given), id, given(this.persister(id)), (message) => {
       recorder?.took(id, message);
       apply(message);
-    }, { clock, random, leaseMs });
+    }, { clock: given(clock), random: given(random), leaseMs });
     this.machines[id].raft = raft;
-    this.network.serve(`${id}`, (request) => raft.handle(request));
+    this.network.serve(`${id}`, (request) => {
+      recorder?.handles(id, request);
+      return raft.handle(request);
+    });
     return raft;
   }
 

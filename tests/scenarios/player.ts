@@ -6,10 +6,18 @@
  * built-in objects are frozen; an answer counts by a secret that only this file has read.
  */
 
+import { basename } from "node:path";
+import { pathToFileURL } from "node:url";
+import { format } from "node:util";
+import { failureOf } from "../../lib/tools/failure/failure.ts";
+import type { Excerpt, Recording } from "../../lib/tools/failure/recording.ts";
 import { Rejections } from "../../lib/tools/sim/rejections.ts";
 import type { PlayedScenario, PlayRequest } from "../../lib/tools/grade/results.ts";
 import { assignments } from "./assignments.ts";
-import { type Implementation, implementationIn, ours } from "./implementation.ts";
+import { excerptsOf, handlerIn } from "./excerpts.ts";
+import { type Implementation, ours } from "./implementation.ts";
+import { lockDown } from "./lockdown.ts";
+import type { Recorder } from "./recorder.ts";
 import { play, record, type Scenario } from "./world.ts";
 
 const write = Deno.stdout.writeSync.bind(Deno.stdout);
@@ -25,21 +33,33 @@ function say(word: PlayedScenario | { readonly begin: string }): void {
   for (let at = 0; at < bytes.length;) at += write(bytes.subarray(at));
 }
 
-// What `this.name = ` must still reach, as that of an error, stays as it is.
-for (const part of [Array, Map, Set, Promise, Number, String, JSON, Math, Uint8Array]) {
-  Object.freeze(part);
-  if ("prototype" in part) Object.freeze(part.prototype);
+/** Takes what the submission prints, in the run that is shown. */
+let recorder: Recorder | null = null;
+for (const level of ["log", "info", "debug", "warn", "error"] as const) {
+  console[level] = (...words: unknown[]) => recorder?.printed(format(...words));
+}
+lockDown();
+
+/** Nothing of ours stands in for what a file is to have. */
+async function exported<Name extends keyof Implementation>(file: string | null, name: Name) {
+  if (file === null) return ours[name];
+  const found = (await import(pathToFileURL(file).href))[name];
+  if (typeof found === "function") return found as Implementation[Name];
+  throw new Error(`${basename(file)} does not export ${name}`);
 }
 
-async function load(): Promise<Implementation> {
-  const parts: Partial<Implementation>[] = [];
-  for (const file of [raft, keyValue]) {
-    if (file !== null) parts.push(await implementationIn(file));
-  }
-  const [make] = parts.filter((part) => part.make !== ours.make).map((part) => part.make);
-  const [KvServer] = parts.filter((part) => part.KvServer !== ours.KvServer)
-    .map((part) => part.KvServer);
-  return { make: make ?? ours.make, KvServer: KvServer ?? ours.KvServer };
+/** Why a run failed, and what was thrown; null: it passed. */
+async function faultIn(scenario: Scenario, seed: number, submission: Implementation) {
+  const rejections = new Rejections();
+  const failed = await play(scenario, seed, false, submission).then(
+    () => null,
+    (one: Error) => one,
+  );
+  const rejected = await rejections.end();
+  if (failed === null && rejected === undefined) return null;
+  const unheard = rejected === undefined ? [] : [`a promise was rejected: ${textOf(rejected)}`];
+  const message = [...unheard, ...failed === null ? [] : [textOf(failed.cause)]].join("; then ");
+  return { message, cause: rejected ?? failed?.cause };
 }
 
 async function playSeeds(
@@ -49,46 +69,52 @@ async function playSeeds(
 ): Promise<PlayedScenario> {
   const { name } = scenario;
   const failed: number[] = [];
-  let message: string | null = null;
-  let where: string | null = null;
+  let first: Awaited<ReturnType<typeof faultIn>> = null;
   for (let seed = 1; seed <= seeds; seed += 1) {
-    const rejections = new Rejections();
-    const thrown = await play(scenario, seed, false, submission).then(() => null, (one) => one);
-    const rejected = await rejections.end();
-    if (thrown === null && rejected === undefined) continue;
-    failed.push(seed);
-    if (message !== null) continue;
-    const cause = rejected ?? (thrown as Error).cause;
-    const unheard = rejected === undefined ? "" : `a promise was rejected: ${textOf(rejected)}`;
-    const shown = thrown === null ? "" : textOf((thrown as Error).cause);
-    message = [unheard, shown].filter((part) => part !== "").join("; then ");
-    where = placeOf(cause);
+    say({ begin: name });
+    const fault = await faultIn(scenario, seed, submission);
+    if (fault !== null) failed.push(seed);
+    first ??= fault;
   }
-  const recording = failed.length === 0 ? null : await recorded(scenario, failed[0], submission);
-  return { name, seeds, failed, message, where, recording };
+  if (first === null) return { name, seeds, failed, message: null, where: null, recording: null };
+  say({ begin: name });
+  const { message, cause } = first;
+  const seen = await recorded(scenario, failed[0], submission);
+  const run = seen && { ...seen, failure: message };
+  const thrownAt = excerptsOf(cause instanceof Error ? cause.stack ?? "" : "");
+  const brokenAt = run === null ? [] : linesOfBrokenRule(run);
+  const excerpts = brokenAt.length > 0 ? brokenAt : thrownAt;
+  const where = excerpts.length === 0 ? null : `${excerpts[0].file}:${excerpts[0].line}`;
+  recorder = null;
+  return { name, seeds, failed, message, where, recording: run && { ...run, where, excerpts } };
 }
 
 async function recorded(scenario: Scenario, seed: number, submission: Implementation) {
   const rejections = new Rejections();
-  const recording = await record(scenario, seed, submission).catch(() => null);
+  const recording = await record(scenario, seed, submission, (one) => recorder = one)
+    .catch(() => null);
   await rejections.end();
   return recording;
+}
+
+function linesOfBrokenRule(run: Recording): Excerpt[] {
+  const { event = null } = failureOf(run).step;
+  if (event === null || raft === null) return [];
+  const about = "answer" in event ? /vote/i : "isLeader" in event ? /lead|term/i : /./;
+  const lines = excerptsOf(recorder?.stackAt(event) ?? "", about);
+  return lines.length === 0 && "answer" in event ? handlerIn(raft) : lines;
 }
 
 function textOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
-/** The line of the submission that an error comes from. */
-function placeOf(thrown: unknown): string | null {
-  const stack = thrown instanceof Error ? thrown.stack ?? "" : "";
-  return /\/submission\/([^\s():]+:\d+)/.exec(stack)?.[1] ?? null;
-}
-
-const submission = await load();
+const submission = {
+  make: await exported(raft, "make"),
+  KvServer: await exported(keyValue, "KvServer"),
+};
 const known = Object.values(assignments).flat();
 for (const { name, seeds } of scenarios) {
-  say({ begin: name });
   say(await playSeeds(known.find((scenario) => scenario.name === name)!, seeds, submission));
 }
 Deno.exit(0);

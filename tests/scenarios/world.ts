@@ -19,13 +19,18 @@ const MOST_EVENTS_AT_ONCE = 100_000;
 /** How often the real world is looked at; the virtual one after every event. */
 const WATCH_MS = 5;
 
+/** A program may throw anything, also null, and that is no success. */
+function errorOf(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(`${String(thrown)} was thrown`);
+}
+
 export abstract class World {
   abstract readonly clock: Clock;
   /** Whether durations say something about the servers alone, and nothing about the machine. */
   abstract readonly isExact: boolean;
   readonly random: Prng;
   private readonly closers: (() => void)[] = [];
-  private failure: unknown = null;
+  private failure: Error | null = null;
 
   constructor(
     readonly seed: number,
@@ -55,7 +60,7 @@ export abstract class World {
     try {
       run();
     } catch (thrown) {
-      this.failure ??= thrown;
+      this.failure ??= errorOf(thrown);
     }
   }
 
@@ -97,8 +102,11 @@ class VirtualWorld extends World {
 
   async run(scenario: (world: World) => Promise<void>): Promise<number> {
     this.scheduler.afterEachStep(() => this.checkProgress());
-    let ended: { readonly thrown: unknown } | null = null;
-    scenario(this).then(() => ended = { thrown: null }, (thrown) => ended = { thrown });
+    let ended: { readonly thrown: Error | null } | null = null;
+    scenario(this).then(
+      () => ended = { thrown: null },
+      (thrown) => ended = { thrown: errorOf(thrown) },
+    );
     await this.scheduler.runUntil(LIMIT_MS, () => ended !== null);
     return this.finish(ended);
   }
@@ -112,7 +120,7 @@ class VirtualWorld extends World {
     );
   }
 
-  private finish(ended: { readonly thrown: unknown } | null): number {
+  private finish(ended: { readonly thrown: Error | null } | null): number {
     const { nowMs } = this;
     this.close();
     assert(ended !== null, `the scenario has not ended after ${LIMIT_MS} ms`);
@@ -161,23 +169,28 @@ export async function play(
   try {
     return await world.run(scenario.run);
   } catch (thrown) {
-    throw new Error(`${scenario.name}, seed ${seed}: ${(thrown as Error).message}`, {
+    throw new Error(`${scenario.name}, seed ${seed}: ${errorOf(thrown).message}`, {
       cause: thrown,
     });
   }
 }
 
-/** Runs a scenario that fails once more on virtual time, and records it; null: it did not fail. */
+/**
+ * Runs a scenario that fails once more on virtual time, and records it; null: it did not fail.
+ * `onBegin` gets the recorder before the servers start.
+ */
 export async function record(
   { name, run }: Scenario,
   seed: number,
   implementation: Implementation,
+  onBegin: (recorder: Recorder) => void = () => {},
 ): Promise<Recording | null> {
   const world = new VirtualWorld(seed, implementation, true);
+  onBegin(world.recorder!);
   try {
     await world.run(run);
     return null;
   } catch (thrown) {
-    return world.recorder!.recording(`${name}, seed ${seed}`, (thrown as Error).message);
+    return world.recorder!.recording(`${name}, seed ${seed}`, errorOf(thrown).message);
   }
 }

@@ -131,7 +131,7 @@ Deno.test("where no rule is seen to break, the view has what was reported, and t
   const failure = "server 2: <b>x</b> is undefined";
   const { sentence, rule, step, frames } = failureOf({ ...NOTHING, failure, where: "raft.ts:88" });
   assertEquals([sentence, rule], ["n3: <b>x</b> is undefined", null]);
-  assertEquals(step, { atMs: 900, where: "raft.ts:88" });
+  assertEquals(step, { atMs: 900, where: "raft.ts:88", excerpts: [] });
   const page = failureHtml({ sentence, rule, step, frames, reported: failure });
   assertStringIncludes(page, "<code>raft.ts:88</code>");
   assert(!page.includes("<b>"), page);

@@ -4,7 +4,13 @@
  */
 
 import { type Cut, cutAt, type Evidence, type Finding, findingsIn, type Run } from "./findings.ts";
-import { type RecordedState, type Recording, serverName } from "./recording.ts";
+import {
+  type Excerpt,
+  type RecordedEvent,
+  type RecordedState,
+  type Recording,
+  serverName,
+} from "./recording.ts";
 import { type Rule, ruleNamedIn, RULES } from "./rules.ts";
 import { type Stall, stallIn } from "./stall.ts";
 import { HARMS, type Told, toldBy } from "./told.ts";
@@ -25,6 +31,9 @@ export interface Step {
   readonly atMs: number;
   /** The line of the program that failed, such as `raft.ts:88`. */
   readonly where: string | null;
+  readonly excerpts?: readonly Excerpt[];
+  /** In which the rule broke, where the recording has it. */
+  readonly event?: RecordedEvent | null;
 }
 
 export interface Frame {
@@ -67,10 +76,14 @@ export function failureOf(recording: Recording): Failure {
   return {
     sentence: rule === null ? text : `${text}, ${rule.source}`,
     rule,
-    step: { atMs: run.endMs, where: run.where ?? null },
+    step: stepAt(run, run.endMs),
     frames: lastFrames(run, text, told),
     reported: text,
   };
+}
+
+function stepAt({ where = null, excerpts = [] }: Run, atMs: number): Step {
+  return { atMs, where, excerpts };
 }
 
 function stallFailure(run: Run, stall: Stall, reported: string): Failure {
@@ -86,7 +99,7 @@ function stallFailure(run: Run, stall: Stall, reported: string): Failure {
   return {
     sentence: `${text}, ${rule.source}`,
     rule,
-    step: { atMs, where: run.where ?? null },
+    step: stepAt(run, atMs),
     frames: [frame(0), frame(1), frame(2)],
     reported,
   };
@@ -128,7 +141,7 @@ function foundFailure(
   return {
     sentence: `${text}, ${RULES[rule].source}`,
     rule: RULES[rule],
-    step: { atMs, where: run.where ?? null },
+    step: { ...stepAt(run, atMs), event: found.event },
     frames: [
       frame(0, captions[0], found.before),
       frame(1, captions[1], found.step),

@@ -2,6 +2,7 @@
 
 import {
   type RecordedCommand,
+  type RecordedEvent,
   type RecordedVote,
   type Recording,
   serverName,
@@ -37,6 +38,8 @@ export interface Finding extends Evidence {
   readonly step: Cut;
   /** Who asked whom in the step; null: nothing was sent. */
   readonly message: { readonly from: number; readonly to: number } | null;
+  /** In which the rule broke; null: the recording has none for it. */
+  readonly event: RecordedEvent | null;
 }
 
 /** Everything before a moment, or up to its end. */
@@ -54,7 +57,7 @@ export function findingsIn(run: Run): Finding[] {
 
 function secondVotes(run: Run): Finding[] {
   const first = new Map<string, { readonly candidate: number; readonly atMs: number }>();
-  return run.votes.flatMap(({ atMs, voter, candidate, term }, at) => {
+  return run.votes.flatMap(({ atMs, voter, candidate, term, call }, at) => {
     const before = first.get(`${voter}/${term}`);
     if (before === undefined) first.set(`${voter}/${term}`, { candidate, atMs });
     if (before === undefined || before.candidate === candidate) return [];
@@ -81,6 +84,7 @@ function secondVotes(run: Run): Finding[] {
       before: { ...cut, votes: at },
       step: { ...cut, votes: at + 1 },
       message: candidate === voter ? null : { from: voter, to: candidate },
+      event: call ?? null,
     }];
   });
 }
@@ -112,6 +116,7 @@ function oldLogs(run: Run): Finding[] {
       before: cut,
       step: { ...cut, votes: cut.votes + 1 },
       message: { from: voter, to: candidate },
+      event: call,
     }];
   });
 }
@@ -134,6 +139,7 @@ function termsBack(run: Run): Finding[] {
       before: { ...cut, states: at },
       step: { ...cut, states: at + 1 },
       message: null,
+      event: run.states[at],
     }];
   });
 }
@@ -156,6 +162,7 @@ function secondLeaders(run: Run): Finding[] {
       before: { ...cut, states: at },
       step: { ...cut, states: at + 1 },
       message: null,
+      event: run.states[at],
     }];
   });
 }
@@ -176,7 +183,7 @@ function otherCommands(run: Run): Finding[] {
     const name = serverName(server);
     const cut = cutAt(run, atMs, false);
     const cuts = { before: { ...cut, applied: at }, step: { ...cut, applied: at + 1 } };
-    const common = { atMs, ...cuts, message: null };
+    const common = { atMs, ...cuts, message: null, event: command };
     if (first.text !== text) {
       const other = serverName(first.server);
       return [{

@@ -14,7 +14,28 @@ export interface Recording {
   readonly votes?: readonly RecordedVote[];
   /** The line of the program that failed, such as `raft.ts:88`. */
   readonly where?: string | null;
+  /** That line, and those from which it was called. */
+  readonly excerpts?: readonly Excerpt[];
+  /** What the program wrote to its console. */
+  readonly printed?: readonly RecordedLine[];
 }
+
+/** Some lines of a program, around one that is meant. */
+export interface Excerpt {
+  readonly file: string;
+  readonly line: number;
+  /** The number of the first of `lines`. */
+  readonly first: number;
+  readonly lines: readonly string[];
+}
+
+export interface RecordedLine {
+  readonly atMs: number;
+  readonly text: string;
+}
+
+/** Something that the program of one server did. */
+export type RecordedEvent = RecordedState | RecordedCommand | RecordedCall;
 
 export interface RecordedState {
   readonly atMs: number;
@@ -51,6 +72,8 @@ export interface RecordedVote {
   readonly voter: number;
   readonly candidate: number;
   readonly term: number;
+  /** The call that it answered, where it was read out of one. */
+  readonly call?: RecordedCall;
 }
 
 export function serverName(server: number): string {

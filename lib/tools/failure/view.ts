@@ -1,6 +1,7 @@
 /** PURE. Draws a failure as HTML without scripts: only what is guilty has a colour. */
 
 import type { Actor, Arrow, Failure, Frame } from "./failure.ts";
+import type { Excerpt } from "./recording.ts";
 
 const WIDTH = 440;
 const HEIGHT = 284;
@@ -25,10 +26,22 @@ export function failureHtml({ sentence, rule, step, frames, reported }: Failure)
     ? ""
     : `<span>The run ended with: ${escaped(reported.split("\n")[0])}</span>`;
   const details = [where, broken, ended].filter((part) => part !== "").join(" ");
+  const excerpts = (step.excerpts ?? []).map(excerptHtml).join("");
   return `<section class="failure" aria-label="Failure">
 <h2 role="alert">${escaped(sentence)}</h2>
 ${details === "" ? "" : `<p class="small soft">${details}</p>`}
-<div class="frames">${frames.map(frameHtml).join("")}</div></section>`;
+<div class="frames">${frames.map(frameHtml).join("")}</div>
+${excerpts === "" ? "" : `<div class="excerpts">${excerpts}</div>`}</section>`;
+}
+
+function excerptHtml({ file, line, first, lines }: Excerpt, at: number): string {
+  const rows = lines.map((text, row) => {
+    const numbered = `${String(first + row).padStart(4)}  ${escaped(text)}`;
+    return first + row === line ? `<mark>${numbered}</mark>` : numbered;
+  });
+  const place = `<code>${escaped(file)}:${line}</code>`;
+  return `<figure><figcaption class="small soft">${at === 0 ? "At" : "Called from"} ${place}` +
+    `</figcaption><pre tabindex="0">${rows.join("\n")}</pre></figure>`;
 }
 
 function frameHtml({ title, caption, actors, arrows }: Frame, at: number): string {

@@ -12,16 +12,15 @@ export function votesIn({ votes, calls }: Recording): readonly RecordedVote[] {
 }
 
 /** The candidate's vote for itself, and that of the server that it asked. */
-export function votesOf(
-  { from, to, sentMs, endedMs, request, answer }: RecordedCall,
-): RecordedVote[] {
+export function votesOf(call: RecordedCall): RecordedVote[] {
+  const { from, to, sentMs, endedMs, request, answer } = call;
   const asked = fieldsOf(request);
   const term = asked === null || !asksForVote(asked) ? null : termIn(asked);
   if (term === null) return [];
   const own = { atMs: sentMs, voter: from, candidate: from, term };
   const said = answer === null ? null : fieldsOf(answer);
   const isGranted = said !== null && (termIn(said) ?? term) === term && grants(said);
-  return isGranted ? [own, { atMs: endedMs, voter: to, candidate: from, term }] : [own];
+  return isGranted ? [own, { atMs: endedMs, voter: to, candidate: from, term, call }] : [own];
 }
 
 function fieldsOf(text: string): Fields | null {

@@ -7,6 +7,9 @@
 import { join } from "node:path";
 import { TrilogError } from "../../base/errors.ts";
 import { suggestion } from "../../base/suggest.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import { randomIdentity } from "../../base/system_random.ts";
+import { systemState } from "../cli/system_errors.ts";
 import { failureOf } from "../failure/failure.ts";
 import { pageParts } from "../lab/deno_page.ts";
 import { pageHtml, type PageParts } from "../lab/page_html.ts";
@@ -21,6 +24,7 @@ import {
   gradescopeOf,
   type Mark,
   type PlayedScenario,
+  unplayed,
 } from "./results.ts";
 import {
   copySubmission,
@@ -35,7 +39,9 @@ export interface GradeOptions {
   /** Empty: those for which a submission has a file. */
   readonly assignments: readonly string[];
   readonly seeds: number;
+  /** For one run of a scenario, and for all runs of a submission. */
   readonly limitMs: number;
+  readonly totalMs: number;
   /** Folder for the results. */
   readonly out: string;
   /** The results have numbers in place of names; `names.csv` beside them says whose they are. */
@@ -52,23 +58,39 @@ export async function grade(
   const known = await course();
   const wanted = wantedOf(options.assignments, submissions, known);
   const parts = await pageParts();
-  Deno.mkdirSync(join(options.out, "gradescope"), { recursive: true });
-  Deno.mkdirSync(join(options.out, "runs"), { recursive: true });
+  for (const name of ["gradescope", "runs"]) makeFolder(join(options.out, name));
+  const names = options.pseudonyms ? pseudonymsFor(submissions.length) : [];
   const graded: Graded[] = [];
   for (const [at, submission] of submissions.entries()) {
-    const name = options.pseudonyms ? `s${String(at + 1).padStart(3, "0")}` : submission.name;
+    const name = names[at] ?? submission.name;
     const one = await gradeOne({ ...submission, name }, wanted, known, parts, options);
     graded.push(one);
     write(options.out, `gradescope/${name}.json`, JSON.stringify(gradescopeOf(one), null, 2));
     await report(one);
   }
-  write(options.out, "grades.csv", csvOf(graded));
-  write(options.out, "index.html", gradesPage(graded, SHARED_FILES["/web/style.css"]));
+  const sorted = graded.toSorted((left, right) => left.name < right.name ? -1 : 1);
+  write(options.out, "grades.csv", csvOf(sorted));
+  write(options.out, "index.html", gradesPage(sorted, SHARED_FILES["/web/style.css"]));
   if (options.pseudonyms) {
-    const names = submissions.map(({ name }, at) => [graded[at].name, name]);
-    write(options.out, "names.csv", csvText([["pseudonym", "submission"], ...names]));
+    const rows = submissions.map(({ name }, at) => [names[at], name]);
+    write(options.out, "names.csv", csvText([["pseudonym", "submission"], ...rows]));
   }
   return graded;
+}
+
+/** In no order: that of the names would tell who is who. */
+function pseudonymsFor(count: number): string[] {
+  const names = Array.from({ length: count }, (_, at) => `s${String(at + 1).padStart(3, "0")}`);
+  const lots = new Map(names.map((name) => [name, randomIdentity()]));
+  return names.sort((left, right) => lots.get(left)! < lots.get(right)! ? -1 : 1);
+}
+
+function makeFolder(path: string): void {
+  try {
+    Deno.mkdirSync(path, { recursive: true });
+  } catch (thrown) {
+    throw new TrilogError("invalid_argument", `Cannot make ${path}: ${systemState(thrown)}`);
+  }
 }
 
 function write(folder: string, name: string, text: string): void {
@@ -110,26 +132,25 @@ async function gradeOne(
   wanted: ReadonlyMap<string, readonly string[]>,
   { player }: Course,
   parts: PageParts,
-  { seeds, limitMs, out }: GradeOptions,
+  { seeds, limitMs, totalMs, out }: GradeOptions,
 ): Promise<Graded> {
   const directory = Deno.makeTempDirSync({ prefix: "trilog-grade-" });
   try {
     write(directory, "player.js", player);
     const copied = join(directory, "submission");
-    copySubmission(submission, copied);
+    const refusal = copySubmission(submission, copied);
     const file = (name: string) => isFile(join(copied, name)) ? join(copied, name) : null;
-    const files = { raft: file(RAFT_FILE), keyValue: file(KV_FILE) };
+    const limits = { directory, limitMs, totalMs, untilMs: systemClock.monotonicMs() + totalMs };
     const marks: Mark[] = [];
     for (const [assignment, names] of wanted) {
       const needed = assignment === KEY_VALUE ? KV_FILE : RAFT_FILE;
+      // A service that does not load yet costs its Raft no marks.
+      const files = { raft: file(RAFT_FILE), keyValue: needed === KV_FILE ? file(KV_FILE) : null };
       const scenarios = names.map((name) => ({ name, seeds }));
-      const played = file(needed) === null
-        ? scenarios.map((one): PlayedScenario => ({
-          ...one,
-          ...MISSING,
-          message: `there is no ${needed}`,
-        }))
-        : await playScenarios({ directory, limitMs }, files, scenarios);
+      const reason = refusal ?? (file(needed) === null ? `there is no ${needed}` : null);
+      const played = reason === null
+        ? await playScenarios(limits, files, scenarios)
+        : scenarios.map((one) => unplayed(one, reason));
       for (const one of played) marks.push(await markOf(one, assignment, submission, parts, out));
     }
     return { name: submission.name, marks };
@@ -148,31 +169,21 @@ async function markOf(
 ): Promise<Mark> {
   const passed = result.failed.length === 0 && result.message === null;
   if (recording === null) return { ...result, assignment, passed, page: null };
-  const page = `runs/${submission.name}-${result.name}`.replace(/[^\w./-]+/g, "-") + ".html";
-  const shown = {
-    ...recording,
-    failure: result.message ?? recording.failure,
-    where: result.where,
-  };
-  write(out, page, await pageHtml({ ...parts, recording: shown }));
-  const { rule, sentence } = failureOf(shown);
+  const page = `runs/${submission.name}-${result.name.replace(/\W+/g, "-")}.html`;
+  write(out, page, await pageHtml({ ...parts, recording }));
+  const { rule, sentence } = failureOf(recording);
   const message = rule === null ? result.message : sentence;
   return { ...result, message, assignment, passed, page };
 }
 
-const MISSING = { failed: [], where: null, recording: null } as const;
-
 /** Writes the files that students begin with; none that is there is replaced. */
 export async function handOut(folder: string): Promise<string[]> {
   const { handOut: files } = await course();
-  Deno.mkdirSync(folder, { recursive: true });
-  for (const [name, text] of Object.entries(files)) {
-    try {
-      Deno.writeTextFileSync(join(folder, name), text, { createNew: true });
-    } catch (thrown) {
-      if (!(thrown instanceof Deno.errors.AlreadyExists)) throw thrown;
-      throw new TrilogError("invalid_argument", `Cannot write ${name}: ${folder} has one already`);
-    }
+  const taken = Object.keys(files).find((name) => isFile(join(folder, name)));
+  if (taken !== undefined) {
+    throw new TrilogError("invalid_argument", `Cannot write ${taken}: ${folder} has one already`);
   }
+  makeFolder(folder);
+  for (const [name, text] of Object.entries(files)) write(folder, name, text);
   return Object.keys(files);
 }

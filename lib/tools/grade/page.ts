@@ -46,7 +46,10 @@ function cellOf({ name, passed, message, where, page, failed, seeds }: Mark): st
     where === null ? "" : `at ${where}`,
     failed.length === 0 ? "" : `${failed.length} of ${seeds} seeds failed`,
   ].filter((part) => part !== "").join("\n");
-  const cross = page === null ? "✗" : `<a href="${escaped(encodeURI(page))}">✗</a>`;
+  const link = page?.split("/").map(encodeURIComponent).join("/") ?? "";
+  const cross = page === null
+    ? "✗"
+    : `<a href="${escaped(link)}" aria-label="${escaped(reason)}">✗</a>`;
   return `<td class="failed" title="${escaped(reason)}">${cross}</td>`;
 }
 

@@ -8,13 +8,17 @@ import { join } from "node:path";
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
-import type { PlayedScenario, PlayRequest } from "./results.ts";
+import { roundedDuration } from "../cli/units.ts";
+import { type PlayedScenario, type PlayRequest, unplayed } from "./results.ts";
 
 export interface PlayerOptions {
   /** Holds `player.js` and the copy of the submission. */
   readonly directory: string;
-  /** For one scenario. */
+  /** For one run of a scenario. */
   readonly limitMs: number;
+  /** For all runs of the submission, and when that is over, by the monotonic clock. */
+  readonly totalMs: number;
+  readonly untilMs: number;
 }
 
 type Files = Pick<PlayRequest, "raft" | "keyValue">;
@@ -23,6 +27,7 @@ type Wanted = PlayRequest["scenarios"];
 const MOST_MEBIBYTES = 1_024;
 /** Of what a process that ends by itself has said. */
 const SHOWN_CHARACTERS = 300;
+const KEPT_CHARACTERS = 16_000;
 /** More than any run that a player hands over. */
 const MOST_CHARACTERS = 64 * 1024 * 1024;
 
@@ -35,29 +40,26 @@ export async function playScenarios(
   const played: PlayedScenario[] = [];
   while (played.length < wanted.length) {
     const left = wanted.slice(played.length);
+    if (systemClock.monotonicMs() >= options.untilMs) {
+      return [...played, ...left.map((one) => unplayed(one, overTime(options)))];
+    }
     const { heard, begun, reason } = await runPlayer(options, files, left);
     played.push(...heard);
     if (played.length === wanted.length) break;
     // Where it did not even begin, none of the others will.
     const lost = begun === null ? wanted.slice(played.length) : [wanted[played.length]];
-    played.push(...lost.map(({ name, seeds }): PlayedScenario => ({
-      name,
-      seeds,
-      failed: [],
-      message: reason,
-      where: null,
-      recording: null,
-    })));
+    played.push(...lost.map((one) => unplayed(one, reason)));
   }
   return played;
 }
 
+function overTime({ totalMs }: PlayerOptions): string {
+  return `the ${roundedDuration(totalMs)} for this submission were over (--total)`;
+}
+
 /** One process, until it has played all or ends. */
-async function runPlayer(
-  { directory, limitMs }: PlayerOptions,
-  files: Files,
-  scenarios: Wanted,
-) {
+async function runPlayer(options: PlayerOptions, files: Files, scenarios: Wanted) {
+  const { directory, limitMs, untilMs } = options;
   const token = randomIdentity();
   const submission = join(directory, "submission");
   const process = startDeno(Deno.build.standalone ? "deno" : Deno.execPath(), {
@@ -74,13 +76,17 @@ async function runPlayer(
     stdout: "piped",
     stderr: "piped",
   });
-  let isLate = false;
-  const end = () => {
-    isLate = true;
-    kill(process);
+  let late: string | null = null;
+  const watch = () => {
+    const leftMs = Math.max(0, untilMs - systemClock.monotonicMs());
+    return systemClock.after(Math.min(limitMs, leftMs), () => {
+      const silent = `no answer within ${limitMs / 1_000} s: does a loop never end?`;
+      late = leftMs < limitMs ? overTime(options) : silent;
+      kill(process);
+    });
   };
-  let timer = systemClock.after(limitMs, end);
-  const errors = new Response(process.stderr).text();
+  let timer = watch();
+  const errors = endOf(process.stderr);
   const writer = process.stdin.getWriter();
   const request: PlayRequest = { token, ...files, scenarios };
   await writer.write(new TextEncoder().encode(JSON.stringify(request))).catch(() => {});
@@ -89,17 +95,15 @@ async function runPlayer(
   let begun: string | null = null;
   for await (const word of wordsOf(process.stdout, `${token} `)) {
     timer.cancel();
-    timer = systemClock.after(limitMs, end);
+    timer = watch();
     if ("begin" in word) begun = word.begin;
     else if (word.name === scenarios[heard.length]?.name) heard.push(word);
   }
   timer.cancel();
-  if (!isLate) kill(process);
-  const { code } = await process.status;
-  const reason = isLate
-    ? `no answer within ${limitMs / 1_000} s: does a loop never end?`
-    : lastWords(await errors) || `the submission ended the process with status ${code}`;
-  return { heard, begun, reason };
+  kill(process);
+  const [{ code }, said] = await Promise.all([process.status, errors]);
+  const ended = lastWords(said) || `the submission ended the process with status ${code}`;
+  return { heard, begun, reason: late ?? ended };
 }
 
 function startDeno(program: string, options: Deno.CommandOptions): Deno.ChildProcess {
@@ -120,11 +124,28 @@ function kill(process: Deno.ChildProcess): void {
   }
 }
 
-/** The line in which a process that fails says why. */
+/** A program may write without end. */
+async function endOf(stream: ReadableStream<Uint8Array>): Promise<string> {
+  let text = "";
+  for await (const part of stream.pipeThrough(new TextDecoderStream())) {
+    text = (text + part).slice(-KEPT_CHARACTERS);
+  }
+  return text;
+}
+
+/** The line in which a process that fails says why, and its place in the submission. */
 function lastWords(errors: string): string {
   const lines = errors.split("\n").map((line) => line.replace(/^error: /, "").trim());
   const line = lines.find((one) => /error|out of memory/i.test(one)) ?? lines[0];
-  return line.replace(/^Uncaught (\(in promise\) )?/, "").slice(0, SHOWN_CHARACTERS);
+  // The folder that it was copied to means nothing to its author.
+  const said = line.replace(/^Uncaught (\(in promise\) )?/, "").replace(
+    /[^\s"]*\/submission\//g,
+    "",
+  )
+    .replace(/, run again with the --allow-\w+ flag/, ", which a submission does not have");
+  const place = /\/submission\/([^\s():]+:\d+)/.exec(errors)?.[1];
+  const isNamed = place === undefined || said.includes(place);
+  return said.slice(0, SHOWN_CHARACTERS) + (isNamed ? "" : ` (${place})`);
 }
 
 /** The lines that begin with the secret, as JSON. */

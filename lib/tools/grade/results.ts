@@ -21,6 +21,14 @@ export interface PlayedScenario {
   readonly recording: Recording | null;
 }
 
+/** A scenario that did not come to its end, and why. */
+export function unplayed(
+  { name, seeds }: PlayRequest["scenarios"][number],
+  message: string,
+): PlayedScenario {
+  return { name, seeds, failed: [], message, where: null, recording: null };
+}
+
 /** A scenario of one submission, as its marks name it. */
 export interface Mark extends Omit<PlayedScenario, "recording"> {
   readonly assignment: string;

@@ -5,6 +5,7 @@
 
 import { basename, join } from "node:path";
 import { TrilogError } from "../../base/errors.ts";
+import { systemState } from "../cli/system_errors.ts";
 
 export interface Submission {
   readonly name: string;
@@ -48,32 +49,37 @@ function entriesOf(folder: string): Deno.DirEntry[] {
   } catch (thrown) {
     const state = thrown instanceof Deno.errors.NotFound
       ? "there is no such folder"
-      : String(thrown);
+      : systemState(thrown);
     throw new TrilogError("invalid_argument", `Cannot grade ${folder}: ${state}`);
   }
 }
 
-/** Copies the modules of a submission; links are left out, as they lead to files of others. */
-export function copySubmission({ name, path }: Submission, to: string): void {
-  if (Deno.statSync(path).isFile) {
-    Deno.mkdirSync(to);
-    return Deno.copyFileSync(path, join(to, RAFT_FILE));
-  }
+/**
+ * Copies the modules of a submission; links are left out, as they lead to files of others. Gives why it
+ * cannot be graded, or null: one submission does not keep the others from their grades.
+ */
+export function copySubmission({ path }: Submission, to: string): string | null {
   let [files, bytes] = [0, 0];
-  const copy = (from: string, into: string) => {
-    Deno.mkdirSync(into);
-    for (const entry of entriesOf(from)) {
-      const [source, target] = [join(from, entry.name), join(into, entry.name)];
-      if (entry.isDirectory && entry.name !== "node_modules") copy(source, target);
-      if (!entry.isFile || !MODULE.test(entry.name)) continue;
-      files += 1;
-      bytes += Deno.statSync(source).size;
-      if (files > MOST_FILES || bytes > MOST_BYTES) {
-        const state = `it has more than ${MOST_FILES} modules, or 16 MiB of them`;
-        throw new TrilogError("invalid_argument", `Cannot grade ${name}: ${state}`);
-      }
-      Deno.copyFileSync(source, target);
+  const copy = (source: string, target: string) => {
+    files += 1;
+    bytes += Deno.statSync(source).size;
+    if (files <= MOST_FILES && bytes <= MOST_BYTES) Deno.copyFileSync(source, target);
+  };
+  const copyAll = (from: string, into: string) => {
+    for (const { name, isDirectory, isFile } of Deno.readDirSync(from)) {
+      if (isFile && MODULE.test(name)) copy(join(from, name), join(into, name));
+      if (!isDirectory || name === "node_modules" || name.startsWith(".")) continue;
+      Deno.mkdirSync(join(into, name));
+      copyAll(join(from, name), join(into, name));
     }
   };
-  copy(path, to);
+  Deno.mkdirSync(to);
+  try {
+    if (Deno.statSync(path).isFile) copy(path, join(to, RAFT_FILE));
+    else copyAll(path, to);
+  } catch (thrown) {
+    return `its files cannot be read: ${systemState(thrown)}`;
+  }
+  const isSmall = files <= MOST_FILES && bytes <= MOST_BYTES;
+  return isSmall ? null : `it has more than ${MOST_FILES} modules, or 16 MiB of them`;
 }

@@ -119,8 +119,9 @@ export function recordedFlights({ calls }: Recording, atMs: number): Flight[] {
   return flights;
 }
 
-/** Starts, ends and leaders up to a moment. */
-export function recordedEvents({ states, failure, endMs }: Recording, atMs: number): LabEvent[] {
+/** Starts, ends, leaders and what the program printed, up to a moment. */
+export function recordedEvents(recording: Recording, atMs: number): LabEvent[] {
+  const { states, printed = [], failure, endMs } = recording;
   const before = new Map<number, RecordedState>();
   const events: LabEvent[] = [];
   const note = (atMs: number, kind: LabEvent["kind"], text: string) =>
@@ -152,6 +153,7 @@ export function recordedEvents({ states, failure, endMs }: Recording, atMs: numb
     }
     before.set(server, state);
   }
+  for (const line of printed) if (line.atMs <= atMs) note(line.atMs, "client", line.text);
   if (atMs >= endMs) note(endMs, "broken", failure);
-  return events;
+  return events.sort((left, right) => left.atMs - right.atMs);
 }
