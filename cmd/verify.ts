@@ -6,7 +6,7 @@ import { queueFlags } from "../lib/tools/cli/common_flags.ts";
 import type { FlagValues } from "../lib/tools/cli/flags.ts";
 import { exitStatus } from "../lib/tools/cli/program.ts";
 import { printError, type Terminal } from "../lib/tools/cli/terminal.ts";
-import { groupedNumber } from "../lib/tools/cli/units.ts";
+import { counted, groupedNumber } from "../lib/tools/cli/units.ts";
 import { type Fault, verifyDirectory } from "../lib/consensus/storage/inspect.ts";
 import {
   checks,
@@ -14,6 +14,7 @@ import {
   faultLine,
 } from "../lib/tools/inspect/deno_data_directory.ts";
 import { withClient } from "../lib/tools/operations/queue_client.ts";
+import { topicsOf } from "../lib/tools/receipts/topics.ts";
 import { readReceipts } from "./shared/receipt_file.ts";
 
 export const command = defineCommand({
@@ -67,12 +68,17 @@ async function verifyReceipts(
   terminal: Terminal,
 ): Promise<number> {
   const receipts = await readReceipts(flags.receipts!);
-  const { named, ...count } = await withClient(flags, (client) => receipts.check(client));
+  const { named, ...count } = await withClient(flags, (client) => receipts.check(topicsOf(client)));
   if (json) await terminal.print(JSON.stringify({ ...count, named }));
   else {
     for (const line of named) await terminal.print(line);
-    const { acknowledged, lost, changed, dropped } = count;
-    const gone = dropped === 0 ? "" : `; retention has dropped ${groupedNumber(dropped)}`;
+    const { acknowledged, lost, changed, dropped, unfinished } = count;
+    if (unfinished > 0) {
+      printError(terminal, `${counted(unfinished, "receipt")} cut off, and not checked`);
+    }
+    const gone = dropped === 0
+      ? ""
+      : `; retention or compaction has dropped ${groupedNumber(dropped)}`;
     const [all, ...rest] = [acknowledged, lost, changed].map(groupedNumber);
     await terminal.print(`${rest[0]} of ${all} lost, ${rest[1]} changed${gone}`);
   }

@@ -134,7 +134,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   ],
   "tools/check": ["base", "tools/failure", "tools/web"],
   "tools/explain": ["base", "queue/protocol", "queue/metadata/survivors.ts", "tools/cli"],
-  "tools/receipts": ["base", "queue/client"],
+  "tools/receipts": ["base", "queue/batch", "queue/client", "queue/protocol", "tools/operations"],
   "tools/why": ["base", "queue/batch", "queue/client", "queue/protocol", "tools/cli"],
   "tools/web": [],
   "tools/dashboard": ["base", "consensus/node", "queue", "tools/explain", "tools/web"],

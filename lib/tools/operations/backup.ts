@@ -123,7 +123,7 @@ async function allWork(client: Client): Promise<SavedWork[]> {
 }
 
 /** Settings beside retention; a cluster of the first level has none. */
-async function optionsByTopic(client: Client): Promise<Map<string, readonly TopicOption[]>> {
+export async function optionsByTopic(client: Client): Promise<Map<string, readonly TopicOption[]>> {
   try {
     const request = { consistency: "linearizable" } as const;
     const { topics } = await client.managers.request(topicOptionsMethod, request, REQUEST_MS);
