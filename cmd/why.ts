@@ -13,8 +13,9 @@ export const command = defineCommand({
   name: "why",
   summary: "follow one message: who sent it, when each replica had it, who received it",
   details: [
-    "Brokers remember senders and times while they run; older times become less exact. Readers",
-    "without a group leave no trace.",
+    "Brokers remember times, the last 64 senders and readers of a partition and the last 10,000 jobs",
+    "of a group's home while they run; older times become less exact. A reader may fetch more than it",
+    "uses.",
   ].join("\n"),
   examples: ["trilog why orders/0@9998", "trilog why orders/0@9998 --json"],
   positionals: { message: { help: "TOPIC/PARTITION@OFFSET, as receipts name it" } },

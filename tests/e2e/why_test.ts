@@ -18,7 +18,9 @@ Deno.test("why says who sent a message, when each replica had it, and what group
     const life = await eventually("the job to be dead", async () => {
       const life = await lookAt(1);
       const dead = life.groups.find(({ state }: { state: string }) => state === "dead");
-      return dead === undefined ? null : life;
+      // On a busy machine a broker may answer too late, or have the message later.
+      const isStored = life.replicas.every(({ committed }: { committed: unknown }) => committed);
+      return dead === undefined || !isStored ? null : life;
     });
     work.signal("SIGTERM");
     assertEquals([life.message.key, life.message.bytes, life.producer.message], ["b", 3, 1]);
@@ -35,7 +37,12 @@ Deno.test("why says who sent a message, when each replica had it, and what group
       [group, state, tries].join(" ")
     );
     assertEquals(states.sort(), ["readers finished ", "workers dead 1"]);
-    assertMatch(await cluster.done(["why", "t/0@2"]), /readers +not yet: it is at 2/);
+    await eventually("one more reader to show", async () => {
+      await cluster.done(["consume", "t", "--max", "1"]);
+      return (await lookAt(0)).readers.length > life.readers.length || null;
+    });
+    const last = await cluster.done(["why", "t/0@2"]);
+    assertMatch(last, /readers +not yet: it is at 2/);
 
     const beyond = await cluster.run(["why", "t/0@3"]);
     assertMatch(beyond.stderr, /Cannot follow t\/0@3: committed messages end at offset 3/);

@@ -75,6 +75,7 @@ import { Reports } from "./reports.ts";
 import { Steering } from "./steering.ts";
 import { survey } from "./succession.ts";
 import { UserCopy } from "./user_copy.ts";
+import { noteFetch } from "./tracing.ts";
 
 /** Methods about replicas, whatever they hold. */
 const REPLICA_METHODS = new Set([surveyMethod.name, releaseMethod.name]);
@@ -264,13 +265,8 @@ export class Broker {
     this.queue.close();
   }
 
-  private serve(): void {
-    this.handle(
-      produceMethod,
-      "produce",
-      (partition, request, call) =>
-        this.metrics.producing(request, produce(partition, request, call)),
-    );
+  /** Hands messages out, and says who got them. */
+  private serveMessages(): void {
     this.handle(
       traceMethod,
       "consume",
@@ -279,9 +275,31 @@ export class Broker {
     this.handle(
       fetchMethod,
       "consume",
-      (partition, request, call) =>
-        this.metrics.fetching(fetchFor(call, this.fetching, partition, request)),
+      async (partition, request, call) => {
+        const answer = await this.metrics.fetching(
+          fetchFor(call, this.fetching, partition, request),
+        );
+        noteFetch(partition.trace, request, answer, call);
+        return answer;
+      },
     );
+    this.handlePositions(dequeueMethod, async (partition, request, positions) => {
+      const answer = await this.metrics.dequeuing(dequeue(partition, request, positions));
+      const { offset } = answer;
+      const consumer = `consumer ${request.consumer}`;
+      if (offset !== null) partition.trace.fetched(offset, offset + 1, consumer, "the HTTP API");
+      return answer;
+    });
+  }
+
+  private serve(): void {
+    this.handle(
+      produceMethod,
+      "produce",
+      (partition, request, call) =>
+        this.metrics.producing(request, produce(partition, request, call)),
+    );
+    this.serveMessages();
     this.handle(listOffsetsMethod, "consume", (...asked) => listOffsets(asked[0], asked[1]));
     this.handle(lostOffsetsMethod, "consume", lostOffsets);
     this.handle(compactedMethod, "consume", compacted);
@@ -289,10 +307,6 @@ export class Broker {
     this.handleOffsets(commitMethod, commit);
     this.handleOffsets(keepOffsetMethod, keepOffset);
     this.handleOffsets(keptOffsetMethod, keptOffset);
-    this.handlePositions(
-      dequeueMethod,
-      (...request) => this.metrics.dequeuing(dequeue(...request)),
-    );
     this.handlePositions(consumerPositionMethod, consumerPosition);
     this.handlePositions(deleteConsumerMethod, deleteConsumer);
     this.handlePositions(committedOffsetMethod, committedOffset);

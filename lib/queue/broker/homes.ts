@@ -38,6 +38,7 @@ import {
   resetWorkMethod,
   restoreLaneMethod,
   saveLaneMethod,
+  traceJobMethod,
   workMethod,
   type WorkRequest,
 } from "../protocol/mod.ts";
@@ -50,7 +51,7 @@ import { newTransactionKeeper, serveTransactions } from "./home_transactions.ts"
 import { QueueMessages } from "./queue_messages.ts";
 import { resetWork, restoreLane, savedLaneOf } from "./saved_work.ts";
 import type { ServedPartition } from "./served_partition.ts";
-import { describedWork, positionsIn } from "./shown_work.ts";
+import { describedWork, positionsIn, tracedJob } from "./shown_work.ts";
 
 export interface HomesOptions {
   readonly clock: Clock;
@@ -123,6 +124,11 @@ export class Homes {
       const coordinator = await this.coordinator(home);
       this.authorize(home, group, call);
       return describedWork(this.options.clock, home, coordinator, group);
+    });
+    this.handle(rpc, traceJobMethod, async (home, request, call) => {
+      const coordinator = await this.coordinator(home);
+      this.authorize(home, request.group, call);
+      return tracedJob(home, coordinator, request);
     });
     this.handle(rpc, deadJobsMethod, async (home, { group, act }, call) => {
       const coordinator = await this.coordinator(home);

@@ -3,7 +3,14 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Coordinator } from "../groups/coordinator.ts";
 import type { GroupMachine, Lane } from "../groups/machine.ts";
-import type { PartitionPositions, WorkDescription, WorkLane } from "../protocol/mod.ts";
+import type {
+  AnswerOf,
+  PartitionPositions,
+  RequestOf,
+  traceJobMethod,
+  WorkDescription,
+  WorkLane,
+} from "../protocol/mod.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
 export function describedWork(
@@ -49,6 +56,16 @@ export function positionsIn(home: GroupMachine, groupIds: readonly string[]): Pa
     const consumers = known?.consumers.list().map(({ nextOffset }) => nextOffset) ?? [];
     return [{ groupId, groups, consumers, work }];
   });
+}
+
+export function tracedJob(
+  home: ServedPartition,
+  leads: Coordinator,
+  { group, topic, partition, offset }: RequestOf<typeof traceJobMethod>,
+): AnswerOf<typeof traceJobMethod> {
+  const lanes = [...home.home!.group(group)!.lanes.values()];
+  const lane = lanes.find((one) => one.topic === topic && one.partition === partition);
+  return { receivers: lane === undefined ? [] : leads.handOuts.of({ lane: lane.number, offset }) };
 }
 
 function laneView({ topic, partition, table }: Lane, nowMs: number): WorkLane {

@@ -1,18 +1,21 @@
 /**
  * What a broker remembers of the way of messages, for people who ask about one: when a partition's
- * messages were committed here, and which client sent them. It is memory alone, a few kilobytes for
+ * messages were committed here, which client sent them, and which ones fetched them. It is memory alone, a few kilobytes for
  * each partition that is written to; older times become less exact.
  */
 
 import { NO_PRODUCER } from "../batch/batch_header.ts";
+import { endOffsetOf } from "../batch/batch_reader.ts";
 import type { Clock } from "../../base/clock.ts";
+import type { Call } from "../../consensus/net/rpc.ts";
 import type { AnswerOf } from "../protocol/method.ts";
-import type { traceMethod } from "../protocol/mod.ts";
+import type { FetchAnswer, FetchRequest, Receiver, traceMethod } from "../protocol/mod.ts";
 
 /** Messages that came within so little time are noted together. */
 const TOGETHER_MS = 50;
 const MOST_ARRIVALS = 64;
 const MOST_SENDERS = 64;
+const MOST_READINGS = 64;
 /** Kafka clients call themselves as they like. */
 const MOST_NAME = 249;
 
@@ -21,6 +24,16 @@ interface Arrival {
   readonly endOffset: number;
   readonly fromMs: number;
   readonly toMs: number;
+}
+
+/** Messages that one client has fetched one after the other. */
+interface Reading {
+  readonly client: string;
+  readonly host: string;
+  readonly offset: number;
+  readonly fromMs: number;
+  endOffset: number;
+  toMs: number;
 }
 
 type Sender = NonNullable<AnswerOf<typeof traceMethod>["sender"]>;
@@ -32,6 +45,7 @@ export class Trace {
   private arrivals: Arrival[] = [];
   /** By producer id, the latest last. */
   private readonly senders = new Map<number, Sender>();
+  private readonly readings: Reading[] = [];
   private lastProducer = NO_PRODUCER;
 
   constructor(private readonly clock: Pick<Clock, "wallMs">) {
@@ -64,6 +78,25 @@ export class Trace {
     for (const oldest of this.senders.keys()) return void this.senders.delete(oldest);
   }
 
+  /** A client was sent the messages from `offset` on, up to `endOffset`. */
+  fetched(offset: number, endOffset: number, name: string, host: string): void {
+    if (endOffset <= offset) return;
+    const nowMs = this.clock.wallMs();
+    const client = name.slice(0, MOST_NAME);
+    const known = this.readings.findLast((one) =>
+      one.endOffset === offset && one.host === host && one.client === client
+    );
+    if (known !== undefined) {
+      known.endOffset = endOffset;
+      known.toMs = nowMs;
+      return;
+    }
+    this.readings.push({ client, host, offset, endOffset, fromMs: nowMs, toMs: nowMs });
+    if (this.readings.length <= MOST_READINGS) return;
+    const idleMs = Math.min(...this.readings.map(({ toMs }) => toMs));
+    this.readings.splice(this.readings.findIndex(({ toMs }) => toMs === idleMs), 1);
+  }
+
   /** About when a message was committed here; null where it was before the start, or is not yet. */
   committedMs(offset: number): number | null {
     const at = this.arrivals.findIndex(({ endOffset }) => offset < endOffset);
@@ -73,7 +106,7 @@ export class Trace {
     return fromMs + (toMs - fromMs) * (offset - first) / (endOffset - first);
   }
 
-  /** When the message with this offset was committed here. */
+  /** When the message with this offset was committed here, who sent it and who fetched it. */
   of(offset: number, producerId: number): AnswerOf<typeof traceMethod> {
     const arrival = this.arrivals.find(({ endOffset }) => offset < endOffset);
     const committed = offset < this.storedOffset
@@ -81,8 +114,25 @@ export class Trace {
       : arrival === undefined
       ? null
       : { fromMs: arrival.fromMs, toMs: arrival.toMs };
-    return { committed, sender: this.senders.get(producerId) ?? null };
+    const receivers = this.readings.filter((one) => one.offset <= offset && offset < one.endOffset)
+      .map(({ client, host, fromMs, toMs }): Receiver => {
+        // A reader that has followed for days did not get it before it was there.
+        const sinceMs = Math.min(toMs, Math.max(fromMs, committed?.fromMs ?? 0));
+        return { client, host, fromMs: sinceMs, toMs };
+      });
+    return { committed, sender: this.senders.get(producerId) ?? null, receivers };
   }
+}
+
+/** Homes of work groups read for their workers, and pages and `why` only look: they wait for nothing. */
+export function noteFetch(
+  trace: Trace,
+  { offset, minBytes }: FetchRequest,
+  { batches }: FetchAnswer,
+  { caller, from }: Pick<Call, "caller" | "from">,
+): void {
+  if (batches.length === 0 || minBytes === 0 || caller.replicaId !== null) return;
+  trace.fetched(offset, endOffsetOf(batches[batches.length - 1]), caller.name, from);
 }
 
 /** With half as many times for the older half. */

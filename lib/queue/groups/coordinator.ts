@@ -16,6 +16,7 @@ import type { ChangeKind } from "./changes.ts";
 import { encodeCommand, type HomeCommand } from "./commands.ts";
 import { DeadLetters } from "./dead_letters.ts";
 import { Enrolment } from "./enrolment.ts";
+import { HandOuts } from "./hand_outs.ts";
 import { LaneChanges } from "./lane_changes.ts";
 import { Lapses } from "./lapses.ts";
 import { LaneSupply } from "./lane_supply.ts";
@@ -75,6 +76,7 @@ const MANY_ASKS = 8;
 const READ_PAUSE_MS = 200;
 
 export class Coordinator {
+  readonly handOuts = new HandOuts();
   private readonly workers = new Workers();
   private readonly supplies = new Map<number, LaneSupply>();
   /** Groups with new settings: what was read ahead for them goes by the old ones. */
@@ -374,6 +376,7 @@ export class Coordinator {
   private answerAll(asks: readonly Ask[], index: number): void {
     const nowMs = this.options.clock.monotonicMs();
     for (const ask of asks) if (ask.request.room === 0) this.finish(ask, nowMs);
+    const wallMs = this.options.clock.wallMs();
     const { waiting } = this;
     this.waiting = [];
     for (const ask of waiting) {
@@ -390,6 +393,7 @@ export class Coordinator {
         return [{ ...job, delivery: index, attempt: known.tries }];
       });
       for (const job of given) this.workers.gives(ask.worker, job, nowMs, ask.request.turn);
+      for (const job of given) this.handOuts.note(job, ask.worker, wallMs);
       ask.jobs.push(...given);
       if (given.length > 0 || nowMs >= ask.endMs) this.finish(ask, nowMs);
       else this.waiting.push(ask);

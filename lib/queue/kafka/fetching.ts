@@ -87,7 +87,7 @@ export function fetchHandler(host: KafkaHost, unread: UnreadAnswers): Handler<"F
           topic,
           topicId,
           partitions: partitions.map((wanted) =>
-            respond(mayRead ? wanted : { ...wanted, ...refused })
+            respond(mayRead ? wanted : { ...wanted, ...refused }, context)
           ),
         };
       }),
@@ -191,7 +191,10 @@ async function waitForMore(
   woken.abort();
 }
 
-function respond({ request, outcome }: Wanted): PartitionResponse {
+function respond(
+  { request, outcome }: Wanted,
+  { clientId, peer }: RequestContext,
+): PartitionResponse {
   const { partition: partitionIndex, fetchOffset } = request;
   if (typeof outcome === "number") {
     return {
@@ -202,7 +205,8 @@ function respond({ request, outcome }: Wanted): PartitionResponse {
       records: [],
     };
   }
-  const { partition: { startOffset, machine, replica }, gathering } = outcome;
+  const { partition: { startOffset, machine, replica, trace }, gathering } = outcome;
+  trace.fetched(fetchOffset, gathering.nextOffset, clientId ?? "", peer.host);
   const { endOffset } = machine;
   return {
     partitionIndex,

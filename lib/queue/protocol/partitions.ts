@@ -92,6 +92,10 @@ export const lostOffsetsMethod = readMethod(
   { since: 2, act: "list lost offsets" },
 );
 
+/** A client that was sent a message, between two times in milliseconds since 1970. */
+export const receiver = t.record({ client: t.text, host: t.text, fromMs: t.whole, toMs: t.whole });
+export type Receiver = t.Decoded<typeof receiver>;
+
 /** Any replica answers: what its broker remembers of a message. */
 export const traceMethod = readMethod(
   "broker.trace",
@@ -104,6 +108,8 @@ export const traceMethod = readMethod(
     committed: t.nullable(t.record({ fromMs: t.whole, toMs: t.whole })),
     /** Who sent it, as far as its leader remembers: the client's name, and where it ran. */
     sender: t.nullable(t.record({ client: t.text, host: t.text })),
+    /** One for each time that this broker remembers to have sent it. */
+    receivers: t.list(receiver),
   }),
   { since: 2, act: "follow a message" },
 );

@@ -6,6 +6,7 @@
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { type AnswerOf, method, partitionFields, readMethod, type RequestOf } from "./method.ts";
+import { receiver } from "./partitions.ts";
 
 /** A header with the time before which a message is not to be worked on, milliseconds since 1970. */
 export const NOT_BEFORE_HEADER = "trilog-not-before";
@@ -292,3 +293,17 @@ export const describeWorkMethod = readMethod(
   WORK,
 );
 export type WorkDescription = AnswerOf<typeof describeWorkMethod>;
+
+/** The workers that got a job, as far as the leader of its group's home remembers. */
+export const traceJobMethod = readMethod(
+  "groups.trace_job",
+  t.record({
+    ...partitionFields,
+    group: t.name,
+    topic: t.name,
+    partition: t.whole,
+    offset: t.whole,
+  }),
+  t.record({ receivers: t.list(receiver) }),
+  WORK,
+);

@@ -4,7 +4,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { type BatchHeader, NO_PRODUCER, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../queue/batch/batch_reader.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { saveWork, workGroups } from "../../queue/client/work_groups.ts";
+import { saveWork, traceJob, workGroups } from "../../queue/client/work_groups.ts";
 import {
   type AnswerOf,
   committedOffsetMethod,
@@ -12,6 +12,7 @@ import {
   fetchMethod,
   listGroupsMethod,
   metadataMethod,
+  type Receiver,
   type SavedLane,
   traceMethod,
 } from "../../queue/protocol/mod.ts";
@@ -47,6 +48,8 @@ export interface GroupLife {
   readonly tries: number | null;
   /** Of a work group: when it is handed out again, or when it died; milliseconds since 1970. */
   readonly atMs: number | null;
+  /** Of a work group: one for each time that a worker got it, as far as that is remembered. */
+  readonly workers: readonly Receiver[];
 }
 
 export interface MessageLife extends Place {
@@ -58,6 +61,8 @@ export interface MessageLife extends Place {
   /** Term of the leader that took it. */
   readonly term: number;
   readonly replicas: readonly ReplicaLife[];
+  /** One for each time that a client fetched it, as far as the brokers remember. */
+  readonly readers: readonly Receiver[];
   readonly groups: readonly GroupLife[];
 }
 
@@ -75,7 +80,11 @@ export async function lifeOf(client: Client, place: Place): Promise<MessageLife>
     producer: producerId === NO_PRODUCER ? null : { id: producerId, message },
     sender: traced.map(({ sender }) => sender).find((sender) => sender !== null) ?? null,
     term: leaderEpoch,
-    replicas: traced.map(({ sender: _, ...replica }) => replica),
+    replicas: traced.map(({ broker, leads, committed, silent }) => {
+      return { broker, leads, committed, silent };
+    }),
+    readers: traced.flatMap(({ receivers }) => receivers)
+      .sort((left, right) => left.fromMs - right.fromMs),
     groups: groups.flat(),
   };
 }
@@ -108,7 +117,7 @@ async function traceAll(
   client: Client,
   { topic, partition, offset }: Place,
   producerId: number,
-): Promise<(ReplicaLife & Pick<Traced, "sender">)[]> {
+): Promise<(ReplicaLife & Pick<Traced, "sender" | "receivers">)[]> {
   const request = { topics: [topic], consistency: "linearizable" } as const;
   const { topics, brokers } = await client.managers.request(metadataMethod, request, REQUEST_MS);
   const found = topics[0]?.partitions[partition];
@@ -122,7 +131,8 @@ async function traceAll(
         const traced = await client.askServer(broker.address, traceMethod, asked, BROKER_MS);
         return { ...about, ...traced, silent: null };
       } catch (thrown) {
-        return { ...about, committed: null, sender: null, silent: toTrilogError(thrown).message };
+        const silent = toTrilogError(thrown).message;
+        return { ...about, committed: null, sender: null, receivers: [], silent };
       }
     }),
   );
@@ -146,7 +156,7 @@ async function consumerGroups(client: Client, place: Place): Promise<GroupLife[]
       bounds,
     );
     const state = position !== null && position > offset ? "finished" : "open";
-    return { group: name, kind: "consumer", state, position, tries: null, atMs: null };
+    return { group: name, kind: "consumer", state, position, tries: null, atMs: null, workers: [] };
   }));
 }
 
@@ -156,7 +166,8 @@ async function workOf(client: Client, place: Place): Promise<GroupLife[]> {
     const lane = (await saveWork(client, group))?.lanes.find(({ topic, partition }) =>
       topic === place.topic && partition === place.partition
     );
-    return { group, kind: "work", position: null, ...jobIn(lane, place.offset) };
+    const workers = await traceJob(client, { group, ...place });
+    return { group, kind: "work", position: null, ...jobIn(lane, place.offset), workers };
   }));
 }
 

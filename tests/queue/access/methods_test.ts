@@ -201,6 +201,7 @@ function homeMethods(home: { groupId: string; epoch: number }): Guarded[] {
   return [
     needs(CONSUME, protocol.workMethod, { ...home, ...working }),
     needs(CONSUME, protocol.describeWorkMethod, group),
+    needs(CONSUME, protocol.traceJobMethod, { ...group, topic: "orders", partition: 0, offset: 0 }),
     needs(CONSUME, protocol.saveLaneMethod, { ...group, topic: "orders", partition: 0 }),
     needs(CONSUME, protocol.restoreLaneMethod, { ...group, settings: USUAL_SETTINGS, lane }),
     needs(CONSUME, protocol.resetWorkMethod, { ...group, places: [] }),

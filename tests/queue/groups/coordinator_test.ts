@@ -26,6 +26,7 @@ Deno.test("jobs go to one worker each; one that fails comes again after its paus
   const [again] = await ask(world, "a", { turn: 2, room: 1, results, maxWaitMs: 5_000 });
   assertEquals([again.offset, again.attempt], [0, 2]);
   assert(world.scheduler.nowMs - startMs >= 1_000);
+  assertEquals([again, first[1]].map((job) => world.leader.handOuts.of(job).length), [2, 1]);
   await ask(world, "a", { results: [resultOf(again, "retry")] });
   const { table } = [...world.machine.group("g")!.lanes.values()][0];
   assertEquals([table.count("dead"), table.count("finished"), table.count("taken")], [1, 2, 2]);
