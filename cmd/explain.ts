@@ -55,9 +55,9 @@ export const command = managersCommand({
     ]);
     const counted = lagsByTopic([...contacts.values()].flatMap(({ lags = [] }) => lags));
     const lags = withTrends(ofLivingGroups(counted, groups), past, systemClock.wallMs());
-    const { directories } = past;
+    const { directories, pages } = past;
     const seen = { status, stale, ageMs: 0, contacts, progress, stuck };
-    const evidence: Evidence = { ...seen, lags, directories };
+    const evidence: Evidence = { ...seen, lags, directories, pages };
     const found = flags.ifDown === undefined || stale
       ? explainSubject(args.subject ?? "cluster", evidence)
       : explainLoss(flags.ifDown, evidence);

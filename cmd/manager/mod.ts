@@ -1,5 +1,6 @@
 /** `trilog manager`: one of the managers of a queue cluster. */
 
+import { resolve } from "node:path";
 import { Access } from "../../lib/queue/access/access.ts";
 import { ClusterHttp } from "../../lib/server/cluster_http.ts";
 import { startManager } from "../../lib/server/manager.ts";
@@ -40,7 +41,8 @@ export const command = defineCommand({
   },
   run({ flags, terminal, signal }) {
     checkOwnPeer("trilog manager", flags);
-    const settings = managerSettings("trilog manager", flags);
+    const place = { directory: resolve(flags.data), http: flags.http ?? "" };
+    const settings = { ...managerSettings("trilog manager", flags), place };
     const shares = sharesWithHttp(flags);
     const options = processOptions(flags, (line) => printError(terminal, line), shares);
     const { peers } = flags;

@@ -1,5 +1,6 @@
 /** A manager with all that its port serves. */
 
+import type { MetricFamily } from "../base/metrics.ts";
 import { pack } from "../base/msgpack.ts";
 import { processFamilies } from "../consensus/multiraft/process_metrics.ts";
 import { Node, type NodeOptions } from "../consensus/node/node.ts";
@@ -35,6 +36,8 @@ export interface ManagerSettings {
   readonly groupRetentionMs: number;
   /** Whether it keeps what happens to the cluster while it leads. */
   readonly keepsHistory?: boolean;
+  /** For people who start it again: its data, and the address of its pages or "". */
+  readonly place?: { readonly directory: string; readonly http: string };
 }
 
 export interface StartedManager {
@@ -94,7 +97,7 @@ export function startManager(
   });
   serve(rpc, metricsMethod, () => {
     const own = metrics.families(machine.state, manager.leadership.won);
-    return { families: [...own, ...processFamilies(node.process)] };
+    return { families: [...own, ...placeFamilies(settings), ...processFamilies(node.process)] };
   });
   serveRaftView(
     node.process,
@@ -115,4 +118,12 @@ export function startManager(
       await node.stop();
     },
   };
+}
+
+function placeFamilies({ place }: ManagerSettings): MetricFamily[] {
+  if (place === undefined) return [];
+  const labels = ["directory", place.directory, "http", place.http];
+  const help = "Always 1; where the manager has its data and its pages are labels.";
+  const samples = [{ suffix: "", labels, value: 1 }];
+  return [{ name: "trilog_manager_info", type: "gauge", help, samples }];
 }

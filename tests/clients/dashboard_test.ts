@@ -135,6 +135,8 @@ Deno.test({
         process.signal("SIGKILL");
         await tabs[0].page.waitForSelector(".banner");
         assert((await tabs[0].page.textContent(".banner"))!.includes("m1 does not answer"));
+        const other = await tabs[0].page.getAttribute(".banner a", "href");
+        assertEquals(other, `http://${cluster.managers[1].http}/`);
       });
     });
   },

@@ -21,7 +21,7 @@ import type { Contact, Evidence, GroupLag } from "../explain/evidence.ts";
 import { lagsIn, ofLivingGroups } from "../explain/lagging.ts";
 import { readPast } from "../explain/past.ts";
 import { missingGroupsOf } from "../explain/positions.ts";
-import { contactFailure, readStatus } from "../explain/reading.ts";
+import { contactFailure, directoryOf, httpOf, readStatus } from "../explain/reading.ts";
 import { readStuck } from "../explain/stuck.ts";
 import { type Counters, countersOf, percentileMs } from "./counters.ts";
 import { GroupLags } from "./group_lags.ts";
@@ -73,7 +73,8 @@ export class Observer {
   /** The last looks at each server, the newest last. */
   private readonly looks = new Map<string, readonly Look[]>();
   private readonly lags = new GroupLags();
-  private directories: ReadonlyMap<string, string> = new Map();
+  private readonly directories = new Map<string, string>();
+  private readonly pages = new Map<string, string>();
   private readPastMs = -Infinity;
   private readonly ends = new Map<string, { readonly atMs: number; readonly offset: number }>();
   private readonly rates = new Map<string, number>();
@@ -105,9 +106,9 @@ export class Observer {
     const lags = this.lags.at(nowMs, this.ledPartitions(status));
     const living = ofLivingGroups(lags, groups);
     const progress = new Map();
-    const { directories } = this;
+    const { directories, pages } = this;
     const seen = { status, stale, ageMs: 0, contacts, progress, stuck };
-    const evidence = { ...seen, lags: living, directories };
+    const evidence = { ...seen, lags: living, directories, pages };
     const figures = this.figures();
     return { evidence, atMs, groups, work, lags, figures, groupOf: raftGroup, rates };
   }
@@ -138,7 +139,8 @@ export class Observer {
         (method, request, deadlineMs) => client.managers.request(method, request, deadlineMs),
         clock.wallMs(),
       );
-      this.directories = past.directories;
+      for (const [id, directory] of past.directories) this.directories.set(id, directory);
+      for (const [id, http] of past.pages) this.pages.set(id, http);
     }
     this.stuck = stale ? new Map() : await readStuck(
       status,
@@ -193,6 +195,9 @@ export class Observer {
       const now = { atMs: clock.monotonicMs(), counters: countersOf(families) };
       freeBytes = now.counters.freeBytes;
       groups = missingGroupsOf(families);
+      const [directory, http] = [directoryOf(families), httpOf(families)];
+      if (directory !== null) this.directories.set(id, directory);
+      if (http !== null) this.pages.set(id, http);
       this.lags.take(lagsIn(families), now.atMs);
       this.looks.set(id, [...(this.looks.get(id) ?? []).slice(1 - MOST_LOOKS), now]);
     } catch (thrown) {

@@ -4,6 +4,7 @@ import type { Json } from "../../queue/http/message.ts";
 import type {
   ClusterStatus,
   GroupSummary,
+  ManagerStatus,
   PartitionStatus,
   WorkSummary,
 } from "../../queue/protocol/mod.ts";
@@ -108,6 +109,7 @@ function addServers(picture: Map<string, Json>, seen: Seen): void {
       kind: "manager",
       at,
       address: manager.address,
+      page: pageOf(manager, evidence),
       role: stale ? "unknown" : manager.role,
       state: !stale && isSilent(manager) ? "dead" : contactState(seen, manager.id),
       heardMs: heardAt(atMs, manager.role === "leader" ? 0 : manager.lastHeardMs),
@@ -135,6 +137,14 @@ function addServers(picture: Map<string, Json>, seen: Seen): void {
       ...figuresOf(seen, broker.id),
     });
   }
+}
+
+/** Where a manager serves this page; null: it does not, or has not said. */
+function pageOf({ id, address }: ManagerStatus, { status, pages }: Evidence): string | null {
+  if (status.brokers.some((broker) => broker.address === address)) return address;
+  // One that listens everywhere is reached where the other servers reach it.
+  return pages?.get(id)?.replace(/^(0\.0\.0\.0|\[::\])?(?=:\d+$)/, address.replace(/:\d+$/, "")) ??
+    null;
 }
 
 /**

@@ -44,6 +44,7 @@ export class Recorder {
   private figuresMs = -Infinity;
   private contacts: ReadonlyMap<string, Contact> = new Map();
   private readonly directories = new Map<string, string>();
+  private readonly pages = new Map<string, string>();
   private lags: readonly GroupLag[] = [];
   private behind: Past["behind"] = null;
   private ends: Ends | null = null;
@@ -75,13 +76,18 @@ export class Recorder {
     const status = await this.options.status();
     this.partitions = status.partitions.length;
     const nowMs = clock.monotonicMs();
-    const isFull = nowMs - this.figuresMs >= FIGURES_MS;
+    // A new broker may die within its first minute: where its data are has to be known by then.
+    const isNew = status.brokers.some(({ id }) => !this.contacts.has(id));
+    const isFull = isNew || nowMs - this.figuresMs >= FIGURES_MS;
     const figures = isFull ? await this.count(status, nowMs) : {};
     const contacts = isFull ? this.contacts : await this.contactsNow(status);
     const none = { progress: new Map(), stuck: new Map() };
     const { lags } = this;
     const seen = momentOf({ status, stale: false, ageMs: 0, contacts, lags, ...none });
-    const moment = { ...seen, directories: Object.fromEntries(this.directories) };
+    const [directories, pages] = [this.directories, this.pages].map((one) =>
+      Object.fromEntries(one)
+    );
+    const moment = { ...seen, directories, pages };
     if (nowMs - this.wholeMs >= WHOLE_MS) this.kept = null;
     const news = newsIn(moment, this.kept);
     const isDue = isEvent(news, this.kept) && nowMs - this.keptMs >= LEAST_PAUSE_MS;
@@ -123,7 +129,8 @@ export class Recorder {
     this.lags = withTrends(living, { behind: this.behind }, nowMs);
     const behind = behindOf(living);
     this.behind = { timeMs: nowMs, groups: behind };
-    for (const [id, { directory = null }] of contacts) {
+    for (const [id, { directory = null, http = null }] of contacts) {
+      if (http !== null) this.pages.set(id, http);
       if (directory !== null) this.directories.set(id, directory);
     }
     const before = this.ends;

@@ -18,7 +18,7 @@ import {
   neededBrokers,
   partitionState,
 } from "./cluster_state.ts";
-import { clientCommand, joinServer, resumeBroker, startBroker } from "./commands.ts";
+import { clientCommand, joinServer, resumeProcess, startBroker, startManager } from "./commands.ts";
 import { byLevel, type Evidence, type Finding } from "./evidence.ts";
 import { explainLags } from "./lagging.ts";
 import { absenceOf, hasEnded, type Outage, outageOf, weakenedBy } from "./outage.ts";
@@ -36,6 +36,9 @@ const MORE_COPIES: Readonly<Record<number, string>> = {
   1: "A kill loses nothing, a lost disk all. Another server keeps another copy",
   2: "Only the first votes: without it all stands still. With a third server any one may fail",
 };
+
+const HANGS = "Its process is stopped or hangs, or its machine is cut off. One that hangs has to " +
+  "be ended first, and then started on its data. On its machine, this lets a stopped one go on";
 
 /** Names that are written out; the rest is a number. */
 const MOST_NAMES = 4;
@@ -132,7 +135,8 @@ function allIsWell({ status, ageMs }: Evidence): Finding {
 }
 
 /** Managers answer, but none of them reaches a majority. */
-function withoutMajority({ status, contacts, ageMs }: Evidence): Finding {
+function withoutMajority(evidence: Evidence): Finding {
+  const { status, contacts, ageMs } = evidence;
   const isRefusing = ({ id }: ManagerStatus) => contacts.get(id)?.failure != null;
   const voters = status.managers.filter(({ role }) => role !== "learner");
   const needed = Math.floor(voters.length / 2) + 1;
@@ -160,10 +164,10 @@ function withoutMajority({ status, contacts, ageMs }: Evidence): Finding {
     fact: reasons.join("; "),
     ageMs,
     advice: isLost
-      ? `Start ${silent.map(({ id }) => id).join(" or ")} again on its data. If a majority of ` +
-        "the managers is lost for good"
+      ? "If most of them are lost for good, `trilog recover DIR` goes on with one. Else bring back " +
+        silent.map(({ id }) => id).join(needed - answering === 1 ? " or " : " and ")
       : "Check the network between the managers",
-    command: isLost ? "trilog recover DIR" : null,
+    command: isLost ? bringBack(silent[0], evidence) : null,
   };
 }
 
@@ -185,7 +189,7 @@ export function explainManager(manager: ManagerStatus, evidence: Evidence): Find
     ).length;
   const needed = Math.floor(voters.length / 2) + 1;
   const runs = contact?.failure === null;
-  const [advice, command] = runs ? [CHECK_NETWORK, null] : returnOf(manager, status);
+  const [advice, command] = runs ? [CHECK_NETWORK, null] : returnOf(manager, evidence);
   const what = runs ? `runs, and ${leaderName(status)} does not hear it` : "does not answer";
   return [{
     level: isSilent(manager) || others < needed ? "trouble" : "suspect",
@@ -202,9 +206,11 @@ export function explainManager(manager: ManagerStatus, evidence: Evidence): Find
 /** What brings a manager back or takes its place, and the command for it. */
 function returnOf(
   manager: ManagerStatus,
-  status: ClusterStatus,
+  evidence: Evidence,
 ): [advice: string, command: string] {
+  const { status } = evidence;
   const { id, role } = manager;
+  if (isStopped(id, evidence)) return [HANGS, bringBack(manager, evidence)];
   const start = `Start ${id} again on its data`;
   if (role === "learner") {
     const remove = clientCommand(status, `cluster remove-manager ${id}`);
@@ -213,9 +219,22 @@ function returnOf(
   return isOfServer(manager, status)
     ? [`${start}. If it is gone for good, another server takes its place`, joinServer(status, id)]
     : [
-      `${start}. If its disk is lost, put another one in its place`,
-      clientCommand(status, `cluster replace-manager ${id} NEW=HOST:PORT`),
+      `If its disk is lost, \`trilog cluster replace-manager ${id} NEW=HOST:PORT\` puts another one ` +
+      `in its place. Else start ${id} again on its data`,
+      bringBack(manager, evidence),
     ];
+}
+
+/** It takes connections, and does not answer. */
+function isStopped(id: string, { contacts }: Evidence): boolean {
+  const failure = contacts.get(id)?.failure ?? null;
+  return failure !== null && !hasEnded(failure);
+}
+
+function bringBack(manager: ManagerStatus, evidence: Evidence): string {
+  if (!isStopped(manager.id, evidence)) return startManager(manager, evidence);
+  const role = isOfServer(manager, evidence.status) ? "server" : "manager";
+  return resumeProcess(role, manager.id, evidence.directories);
 }
 
 function isOrAre(count: number): string {
@@ -320,10 +339,8 @@ function restartOf(
       startBroker(status, broker, directories?.get(broker.id)),
     ];
   }
-  const hangs =
-    "Its process is stopped or hangs, or its machine is cut off. One that hangs has to " +
-    "be ended first, and then started on its data. On its machine, this lets a stopped one go on";
-  return [hangs, resumeBroker(broker, isOfServer(broker, status))];
+  const role = isOfServer(broker, status) ? "server" : "broker";
+  return [HANGS, resumeProcess(role, broker.id, directories)];
 }
 
 /** Servers whose disks are about to be full. */

@@ -1,6 +1,7 @@
 /** PURE. Commands that findings advise, to be copied as they are; words in capitals are to be filled in. */
 
-import type { BrokerStatus, ClusterStatus } from "../../queue/protocol/mod.ts";
+import type { BrokerStatus, ClusterStatus, ManagerStatus } from "../../queue/protocol/mod.ts";
+import type { Evidence } from "./evidence.ts";
 
 /** A command of `trilog` that asks these managers. */
 export function clientCommand(
@@ -26,6 +27,19 @@ export function startBroker(
   return ["trilog", ...words, `--data ${shellWord(data)}`].join(" ");
 }
 
+/** A manager at the address of a broker is a part of that server. */
+export function startManager(
+  { id, address }: Pick<ManagerStatus, "id" | "address">,
+  { status, directories, pages }: Pick<Evidence, "status" | "directories" | "pages">,
+): string {
+  const broker = status.brokers.find((one) => one.address === address);
+  if (broker !== undefined) return startBroker(status, broker, directories?.get(broker.id));
+  const peers = status.managers.map((one) => `${one.id}=${one.address}`).join();
+  const http = pages?.has(id) ? ` --http ${pages.get(id)}` : "";
+  const data = shellWord(directories?.get(id) ?? "DIR");
+  return `trilog manager --id ${id} --listen ${address} --peers ${peers}${http} --data ${data}`;
+}
+
 function joining(others: readonly string[]): string[] {
   return others.length === 0 ? [] : [`--join ${others.join()}`];
 }
@@ -45,6 +59,11 @@ export function joinServer(
 }
 
 /** For the machine that a stopped process runs on. A server's command line may name nothing. */
-export function resumeBroker({ id }: Pick<BrokerStatus, "id">, isOfServer: boolean): string {
-  return isOfServer ? "kill -CONT $(cat DIR/broker/lock)" : `pkill -CONT -f 'broker --id ${id} '`;
+export function resumeProcess(
+  role: "broker" | "manager" | "server",
+  id: string,
+  directories: Evidence["directories"],
+): string {
+  if (role !== "server") return `pkill -CONT -f '${role} --id ${id} '`;
+  return `kill -CONT $(cat ${shellWord(`${directories?.get(id) ?? "DIR/broker"}/lock`)})`;
 }

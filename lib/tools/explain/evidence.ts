@@ -10,8 +10,9 @@ export interface Contact {
   readonly ageMs: number;
   /** Free space on the disk of its data; null where it did not say. */
   readonly freeBytes: number | null;
-  /** Where it has its data, if it is a broker and says so. */
+  /** Where it has its data, and a manager its pages, if it says so. */
   readonly directory?: string | null;
+  readonly http?: string | null;
   /** Consumer groups that will miss messages of partitions that it leads. */
   readonly groups?: readonly MissingGroup[];
   /** How far groups are behind in them. */
@@ -76,8 +77,9 @@ export interface Evidence {
   readonly stuck: ReadonlyMap<string, StuckPartition>;
   /** Of groups with members. */
   readonly lags?: readonly GroupLag[];
-  /** Where brokers have their data, by their names, as far as that is known. */
+  /** Where servers have their data and managers their pages, by name, as far as that is known. */
   readonly directories?: ReadonlyMap<string, string>;
+  readonly pages?: ReadonlyMap<string, string>;
 }
 
 /** `fine`: as it should be; `busy`: on its way; `suspect`: may be wrong; `trouble`: is wrong. */

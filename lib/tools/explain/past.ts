@@ -15,7 +15,7 @@ export type ServerMoment = readonly [state: string, leads: number, repairs: numb
 export type TopicMoment = readonly [partitions: number, weak: number, stopped: number];
 
 /**
- * What is kept of one moment, as JSON. Of the first four parts those are left out that are as they were:
+ * What is kept of one moment, as JSON. Of the first five parts those are left out that are as they were:
  * so a quiet minute takes some forty bytes.
  */
 export interface Moment {
@@ -24,8 +24,9 @@ export interface Moment {
   readonly servers?: Readonly<Record<string, ServerMoment>>;
   /** Those that are not wholly writable. */
   readonly topics?: Readonly<Record<string, TopicMoment>>;
-  /** Where brokers have their data, as they said last. */
+  /** Where servers have their data and managers their pages, as they said last. */
   readonly directories?: Readonly<Record<string, string>>;
+  readonly pages?: Readonly<Record<string, string>>;
   /** Messages a second since the figure before. */
   readonly rate?: number;
   /** For how long the groups that are furthest behind have been, by `GROUP TOPIC`, in milliseconds. */
@@ -39,6 +40,7 @@ const MINUTE_MS = 60_000;
 
 export interface Past {
   readonly directories: ReadonlyMap<string, string>;
+  readonly pages: ReadonlyMap<string, string>;
   /** The last figures of groups. */
   readonly behind: { readonly timeMs: number; readonly groups: Moment["behind"] } | null;
 }
@@ -49,10 +51,11 @@ export async function readPast(ask: AskManagers, nowMs: number): Promise<Past> {
   const { moments } = await ask(historyMethod, { afterMs }, PAST_MS).catch(() => ({ moments: [] }));
   const seen = moments.map(({ timeMs, seen }) => ({ timeMs, ...JSON.parse(seen) as Moment }));
   const counted = seen.findLast(({ behind }) => behind !== undefined);
+  const lastOf = (part: "directories" | "pages") =>
+    new Map(Object.entries(seen.findLast((moment) => moment[part])?.[part] ?? {}));
   return {
-    directories: new Map(
-      Object.entries(seen.findLast(({ directories }) => directories)?.directories ?? {}),
-    ),
+    directories: lastOf("directories"),
+    pages: lastOf("pages"),
     behind: counted === undefined ? null : { timeMs: counted.timeMs, groups: counted.behind },
   };
 }

@@ -69,6 +69,7 @@ export async function readContacts(
       ({ families }) => ({
         freeBytes: freeBytesOf(families),
         directory: directoryOf(families),
+        http: httpOf(families),
         groups: missingGroupsOf(families),
         lags: lagsIn(families),
       }),
@@ -95,10 +96,19 @@ export function freeBytesOf(families: readonly MetricFamily[]): number | null {
   return family?.samples[0]?.value ?? null;
 }
 
-/** Where a broker has its data; null where it does not say. */
+/** Where a server has its data; null where it does not say. */
 export function directoryOf(families: readonly MetricFamily[]): string | null {
-  const family = families.find(({ name }) => name === "trilog_data_info");
-  return family === undefined ? null : labelOf(family.samples[0].labels, "directory") || null;
+  return placeIn(families, "directory");
+}
+
+/** The `--http` of a manager; null where it has none, or does not say. */
+export function httpOf(families: readonly MetricFamily[]): string | null {
+  return placeIn(families, "http");
+}
+
+function placeIn(families: readonly MetricFamily[], label: string): string | null {
+  const family = families.find(({ name }) => /^trilog_(data|manager)_info$/.test(name));
+  return family === undefined ? null : labelOf(family.samples[0].labels, label) || null;
 }
 
 /** Explains the group of a node that has answered: each member is asked by itself. */

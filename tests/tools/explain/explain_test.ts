@@ -327,7 +327,10 @@ Deno.test("managers that can elect a leader are not to be recovered with loss", 
     );
     return [fact, command];
   };
-  assertEquals(advised("m2", "m3")[1], "trilog recover DIR");
+  assertEquals(
+    advised("m2", "m3")[1],
+    "trilog manager --id m2 --listen m2:9001 --peers m1=m1:9001,m2=m2:9001,m3=m3:9001 --data DIR",
+  );
   const [fact, command] = advised("m3");
   assertStringIncludes(fact!, "Connection refused; the other managers answer, and elect no leader");
   assertEquals(command, null);

@@ -1,7 +1,7 @@
 // The frame of all views: navigation, the banner when the server is gone, and the token.
 
 import { html, render, useEffect, useState } from "./preact.js";
-import { connect, store, useStore } from "./store.js";
+import { connect, entriesOf, store, useStore } from "./store.js";
 import { ago, Note, time } from "./parts.js";
 import { SignIn, ThemeButton } from "./frame.js";
 import { Overview } from "./overview.js";
@@ -52,11 +52,15 @@ function Source() {
 function Banner() {
   if (store.link !== "lost") return null;
   const since = ago(store.newsMs + store.offsetMs);
+  const others = entriesOf("server").filter(({ id, page }) => page && id !== store.by);
+  const links = others.map(({ id, page }) =>
+    html`${" "}<a key=${id} href=${`${location.protocol}//${page}/${location.hash}`}>${id}</a>`
+  );
   return html`
     <div class="banner"
       role="alert"><strong>Manager ${store.by ??
-        ""} does not answer.</strong> All below is as it was ${since}. This page connects again by itself;
-        the other managers serve the same page.</div>
+        ""} does not answer.</strong> All below is as it was ${since}. This page connects again by itself.${links
+            .length > 0 && html`${" "}The same page is at${links}.`}</div>
   `;
 }
 
