@@ -13,13 +13,11 @@ import {
   listWorkMethod,
   type Method,
   openHomesMethod,
-  type Receiver,
   type RequestOf,
   resetWorkMethod,
   restoreLaneMethod,
   type SavedLane,
   saveLaneMethod,
-  traceJobMethod,
   type WorkDescription,
   type WorkLane,
   type WorkSettings,
@@ -56,14 +54,6 @@ export async function workGroups(client: Reach): Promise<WorkSummary[]> {
     return answer?.groups ?? [];
   }));
   return lists.flat().sort((left, right) => left.group < right.group ? -1 : 1);
-}
-
-/** The workers that got a job, as far as they are remembered. */
-export async function traceJob(
-  client: Reach,
-  job: Omit<RequestOf<typeof traceJobMethod>, keyof PartitionRequest>,
-): Promise<readonly Receiver[]> {
-  return (await orNone(ask(client, homeOf(job.group), traceJobMethod, job)))?.receivers ?? [];
 }
 
 /** Null where there is no work group of that name. */

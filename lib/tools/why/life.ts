@@ -4,16 +4,19 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { type BatchHeader, NO_PRODUCER, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../queue/batch/batch_reader.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { saveWork, traceJob, workGroups } from "../../queue/client/work_groups.ts";
+import { homeOf } from "../../queue/client/homes.ts";
+import { saveWork, workGroups } from "../../queue/client/work_groups.ts";
 import {
   type AnswerOf,
   committedOffsetMethod,
   describeGroupMethod,
   fetchMethod,
+  HOMES_TOPIC,
   listGroupsMethod,
   metadataMethod,
   type Receiver,
   type SavedLane,
+  traceJobMethod,
   traceMethod,
 } from "../../queue/protocol/mod.ts";
 
@@ -166,7 +169,13 @@ async function workOf(client: Client, place: Place): Promise<GroupLife[]> {
     const lane = (await saveWork(client, group))?.lanes.find(({ topic, partition }) =>
       topic === place.topic && partition === place.partition
     );
-    const workers = await traceJob(client, { group, ...place });
+    const { receivers: workers } = await client.partitionRequest(
+      HOMES_TOPIC,
+      homeOf(group),
+      traceJobMethod,
+      { group, ...place },
+      { deadlineMs: REQUEST_MS },
+    );
     return { group, kind: "work", position: null, ...jobIn(lane, place.offset), workers };
   }));
 }

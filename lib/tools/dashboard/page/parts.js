@@ -94,7 +94,7 @@ export function Badge({ state, children }) {
 
 /** A plot of the last minutes, with its newest value in words. */
 export function Sparkline({ title, name, format, from }) {
-  const values = store.points.map((point) => from?.(point) ?? point[name]);
+  const values = store.points.slice(-121).map((point) => from?.(point) ?? point[name]);
   const known = values.filter((value) => value !== null && value !== undefined);
   const last = values.at(-1) ?? null;
   const most = Math.max(...known, 1e-9);
@@ -102,7 +102,7 @@ export function Sparkline({ title, name, format, from }) {
   const parts = [];
   let isDown = false;
   values.forEach((value, at) => {
-    if (value === null || value === undefined || x(at) < -2) return void (isDown = false);
+    if (value === null || value === undefined) return void (isDown = false);
     parts.push(`${isDown ? "L" : "M"}${x(at).toFixed(1)} ${(38 - 34 * value / most).toFixed(1)}`);
     isDown = true;
   });
@@ -116,6 +116,9 @@ export function Sparkline({ title, name, format, from }) {
         <title>${text}</title>
         <path d=${parts.join("")} />
       </svg>
+      <p class="scale soft" aria-hidden="true"><span>2 min ago</span><span>top: ${format(
+        known.some(Boolean) ? most : null,
+      )}</span></p>
     </figure>
   `;
 }

@@ -176,7 +176,10 @@ function Readers({ topic }) {
   return html`<section class="card"><h2>Who reads ${topic}</h2>
     ${
     groups.length === 0
-      ? html`<${Note} kind="empty">No consumer group has read it. Readers without a group leave no trace.<//>`
+      ? html`
+        <${Note}
+          kind="empty">No group has read it. <code>trilog why</code> names other readers of a message.<//>
+      `
       : html`<${Table} name="groups" columns=${READER_COLUMNS} rows=${groups} keyOf=${({ id }) =>
         id} />`
   }</section>`;

@@ -1,0 +1,43 @@
+/**
+ * `deno task states [PART...]`: goes through what an operator, a student and a teacher see, in Chromium,
+ * and puts a picture of each state into dist/states. It ends with 1 where a page had an error.
+ */
+
+import { join } from "@std/path";
+import { type Harness, withHarness } from "../../e2e/harness.ts";
+import { findChromium } from "../../programs.ts";
+import { withBrowser } from "../browser.ts";
+import { Camera, writeIndex } from "./camera.ts";
+import { course, failures } from "./course.ts";
+import { lessons } from "./lessons.ts";
+import { disks, operator } from "./operator.ts";
+
+const FOLDER = join(import.meta.dirname!, "..", "..", "..", "dist", "states");
+const PARTS: Readonly<Record<string, (harness: Harness, camera: Camera) => Promise<void>>> = {
+  operator,
+  disks,
+  lessons,
+  course,
+  failures,
+};
+
+if (Deno.args.some((name) => !Object.hasOwn(PARTS, name))) {
+  console.error(`usage: deno task states [PART...], of ${Object.keys(PARTS).join(", ")}`);
+  Deno.exit(2);
+}
+const path = findChromium();
+if (path === null) Deno.exit(1);
+Deno.mkdirSync(FOLDER, { recursive: true });
+const faults: string[] = [];
+for (const name of Deno.args.length > 0 ? Deno.args : Object.keys(PARTS)) {
+  await withHarness((harness) =>
+    withBrowser(path, async (browser) => {
+      const camera = new Camera(browser, FOLDER);
+      await PARTS[name](harness, camera);
+      faults.push(...camera.faults);
+    })
+  );
+}
+for (const fault of new Set(faults)) console.error(fault);
+console.log(`the pictures: ${writeIndex(FOLDER)}`);
+Deno.exit(faults.length === 0 ? 0 : 1);
