@@ -24,8 +24,11 @@ const FAULT_MS = [300, 4_000] as const;
 const PAUSE_MS = 1_500;
 /** Time in which the servers exchange their states. */
 const REPORT_MS = 2_000;
-/** A run goes on for faults that were not felt yet, up to this many times its duration. */
-const PROLONGED = 2;
+/**
+ * A run goes on for a fault that was not felt yet, until it has had so many turns. No time says that:
+ * on a busy machine one restart may outlast the run.
+ */
+const MOST_TRIES = 6;
 
 export interface NemesisOptions {
   readonly fleet: Fleet;
@@ -77,14 +80,21 @@ export class Nemesis {
   private goesOn(): boolean {
     const { fleet, durationMs } = this.options;
     if (this.ranMs < durationMs) return fleet.available.length > 0;
-    const missing = fleet.available.some((fault) => !fleet.fired.has(fault));
-    return missing && this.ranMs < PROLONGED * durationMs;
+    return this.owed().length > 0;
+  }
+
+  /** Faults that were not felt yet, and have turns left. */
+  private owed(): FaultName[] {
+    const { fleet } = this.options;
+    const triesOf = (fault: FaultName) => this.done.filter((one) => one.fault === fault).length;
+    return fleet.available.filter((fault) => !fleet.fired.has(fault) && triesOf(fault) < MOST_TRIES);
   }
 
   /** One fault from its begin to its end, or two that overlap. */
   private async turn(): Promise<void> {
     const { fleet, random } = this.options;
-    const first = this.draw([])!;
+    const [owed] = this.ranMs < this.options.durationMs ? [] : this.owed();
+    const first = owed ?? this.draw([])!;
     const one = await this.begin(first);
     await this.last();
     const taken = NETWORK.includes(first) ? NETWORK : [first];
