@@ -87,7 +87,9 @@ export class Nemesis {
   private owed(): FaultName[] {
     const { fleet } = this.options;
     const triesOf = (fault: FaultName) => this.done.filter((one) => one.fault === fault).length;
-    return fleet.available.filter((fault) => !fleet.fired.has(fault) && triesOf(fault) < MOST_TRIES);
+    return fleet.available.filter((fault) =>
+      !fleet.fired.has(fault) && triesOf(fault) < MOST_TRIES
+    );
   }
 
   /** One fault from its begin to its end, or two that overlap. */

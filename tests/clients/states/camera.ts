@@ -6,7 +6,7 @@ import { complaintsOf } from "../browser.ts";
 
 const SIZES = { wide: { width: 1440, height: 900 }, phone: { width: 390, height: 844 } } as const;
 const THEMES = ["light", "dark"] as const;
-const PATIENCE_MS = 120_000;
+const PATIENCE_MS = 40_000;
 const DRAWN = "new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))";
 const OVERHANG = "document.documentElement.scrollWidth - document.documentElement.clientWidth";
 
@@ -44,6 +44,12 @@ export class Camera {
     const own = this.complaints.get(page)!.filter((text) => !text.startsWith("Failed to load"));
     this.faults.push(...own.map((text) => `${name}: ${text}`));
     console.log(name);
+  }
+
+  /** A state did not come: notes that, with what the page says instead. */
+  async giveUp(part: string, thrown: Error): Promise<void> {
+    const said = await [...this.complaints.keys()].at(-1)?.innerText("body");
+    this.faults.push(`${part}: ${thrown.message}\n${said?.slice(0, 1_500) ?? ""}`);
   }
 }
 

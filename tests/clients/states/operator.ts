@@ -46,7 +46,9 @@ export async function operator(harness: Harness, camera: Camera): Promise<void> 
   const found = "section:has-text('Messages with a key')";
   await camera.shoot(page, "operator-04-key", `${found} pre`, found);
   await go("");
-  await camera.shoot(page, "operator-05-behind", saying("falls further behind"));
+  // A group counts as behind after a minute.
+  await page.waitForSelector(saying("falls further behind"), { timeout: 120_000 });
+  await camera.shoot(page, "operator-05-behind", ".headline");
   await outage(cluster, camera, page, go);
   await go("history");
   await page.waitForSelector(".timeline .down");

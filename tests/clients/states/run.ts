@@ -28,16 +28,16 @@ if (Deno.args.some((name) => !Object.hasOwn(PARTS, name))) {
 const path = findChromium();
 if (path === null) Deno.exit(1);
 Deno.mkdirSync(FOLDER, { recursive: true });
-const faults: string[] = [];
+let faults = 0;
 for (const name of Deno.args.length > 0 ? Deno.args : Object.keys(PARTS)) {
   await withHarness((harness) =>
     withBrowser(path, async (browser) => {
       const camera = new Camera(browser, FOLDER);
-      await PARTS[name](harness, camera);
-      faults.push(...camera.faults);
+      await PARTS[name](harness, camera).catch((thrown) => camera.giveUp(name, thrown));
+      for (const fault of new Set(camera.faults)) console.error(fault);
+      faults += camera.faults.length;
     })
   );
 }
-for (const fault of new Set(faults)) console.error(fault);
 console.log(`the pictures: ${writeIndex(FOLDER)}`);
-Deno.exit(faults.length === 0 ? 0 : 1);
+Deno.exit(faults === 0 ? 0 : 1);
