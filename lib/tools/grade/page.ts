@@ -22,10 +22,12 @@ export function gradesPage(graded: readonly Graded[], style: string): string {
 <title>Grades</title><link rel="icon" href="data:,">
 <style>${style}${STYLE}</style></head><body><main>
 <h1>${counted(graded.length, "submission")}, ${counted(marks.length, "scenario")}</h1>
-<p class="small soft">A cell that failed shows the run. Rest on it for the reason.</p>
+<p class="small soft">An underlined cross opens the run that failed.</p>
 <div class="scroll" tabindex="0"><table class="grades">
 <thead><tr><th rowspan="2" scope="col">Submission</th><th rowspan="2" scope="col">Passed</th>
-${groups.join("")}</tr><tr>${heads.join("")}</tr></thead>
+${groups.join("")}<th rowspan="2" scope="col">First failure</th></tr><tr>${
+    heads.join("")
+  }</tr></thead>
 <tbody>${graded.map(rowOf).join("\n")}</tbody></table></div>
 </main></body></html>
 `;
@@ -34,9 +36,9 @@ ${groups.join("")}</tr><tr>${heads.join("")}</tr></thead>
 function rowOf(one: Graded): string {
   const count = `${passedOf(one)} of ${one.marks.length}`;
   const cells = one.marks.map(cellOf).join("");
-  return `<tr><th scope="row">${
-    escaped(one.name)
-  }</th><td class="number">${count}</td>${cells}</tr>`;
+  const first = one.marks.find(({ passed }) => !passed)?.message ?? "";
+  return `<tr><th scope="row">${escaped(one.name)}</th><td class="number">${count}</td>${cells}` +
+    `<td class="reason small">${escaped(first)}</td></tr>`;
 }
 
 function cellOf({ name, passed, message, where, page, failed, seeds }: Mark): string {
@@ -66,6 +68,8 @@ h1 { margin-top: 0; }
 .turned span { writing-mode: vertical-rl; transform: rotate(180deg); white-space: nowrap; font-weight: normal; }
 .grades td { text-align: center; }
 .grades tbody th { text-align: left; white-space: nowrap; }
+.grades .reason { text-align: left; min-width: 20rem; }
+.grades .number { white-space: nowrap; }
 .passed { color: #1a7f37; }
 .failed { background: #cf222e; color: #fff; }
 .failed a { display: block; color: #fff; }

@@ -120,12 +120,12 @@ export async function disks(harness: Harness, camera: Camera): Promise<void> {
   await cluster.done(["produce", "orders"], lines);
   const page = await camera.open(`http://${cluster.managers[0].http}/`);
   disk.fill();
-  await cluster.done(["produce", "orders"], lines);
+  await cluster.run(["produce", "orders"], lines);
   await camera.shoot(page, "disks-1-full", ".server.full");
   await second.process.terminate();
   rot(join(cluster.data, "b2"));
   cluster.restart(second);
-  await camera.shoot(page, "disks-2-full-and-rotten", saying("damaged"));
+  await camera.shoot(page, "disks-2-full-and-rotten", ".headline:has-text('damaged')");
   console.log((await cluster.run(["explain"])).stdout);
   disk.free();
   await eventually("the repair", async () => {
