@@ -60,7 +60,7 @@ async function droppedIn(client: Client, topic: string, partition: number) {
     client.partitionRequest(topic, partition, compactedMethod, {}, BOUNDS)
       .catch(whereUnknown({ last: null })),
   ]);
-  // Else a restore without data would pass for retention.
+  // Without such a rule a first offset that has moved on proves nothing: a recovery may have done it.
   const isLimited = settings.retentionBytes > 0 || settings.retentionMs > 0 ||
     isUntilDone(options.get(topic) ?? []);
   const removedTo = Math.max(isLimited ? start : 0, last?.to ?? 0);
