@@ -126,7 +126,9 @@ export class Recorder {
 
   recording(title: string, failure: string): Recording {
     const { states, applied, calls, lines: printed } = this;
-    const servers = Math.max(0, ...this.before.keys()) + 1;
+    // A server whose `getState` throws has started, and has no state.
+    const started = new Set(applied.map(({ server }) => server));
+    const servers = Math.max(0, ...started, ...this.before.keys()) + 1;
     return { title, failure, endMs: this.nowMs(), servers, states, applied, calls, printed };
   }
 }

@@ -1,9 +1,11 @@
 /** One view of failures: the first broken rule of the paper, in a sentence and three pictures. */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { make as handOut } from "../../docs/course/raft.ts";
 import { type Failure, failureOf } from "../../lib/tools/failure/failure.ts";
 import type { RecordedCall, Recording } from "../../lib/tools/failure/recording.ts";
 import { failureHtml } from "../../lib/tools/failure/view.ts";
+import { recordedNodes } from "../../lib/tools/lab/engine/recording.ts";
 import { Rejections } from "../../lib/tools/sim/rejections.ts";
 import { type Make, ours } from "../scenarios/implementation.ts";
 import { scenarios } from "../scenarios/scenarios.ts";
@@ -143,4 +145,11 @@ Deno.test("what only the simulator can see is told in three pictures, too", () =
   const found = failureOf({ ...NOTHING, failure });
   assertEquals(found.sentence, "n2 acknowledged entry 7 before it was on its disk, figure 2");
   assertEquals(guiltyIn(found), [["n2 disk: 5"], ["n2 says: 7"], ["n2 disk: 5"]]);
+});
+
+Deno.test("the hand-out, whose methods only throw, has a run to show", async () => {
+  const scenario = scenarios.find((one) => one.name === "many elections")!;
+  const recording = (await record(scenario, 1, { ...ours, make: handOut }))!;
+  assertEquals(failureOf(recording).sentence, "getState is not written yet");
+  assertEquals(recordedNodes(recording, recording.endMs, 9).length, 7);
 });

@@ -27,11 +27,13 @@ export function failureHtml({ sentence, rule, step, frames, reported }: Failure)
     : `<span>The run ended with: ${escaped(reported.split("\n")[0])}</span>`;
   const details = [where, broken, ended].filter((part) => part !== "").join(" ");
   const excerpts = (step.excerpts ?? []).map(excerptHtml).join("");
+  // Where no rule broke, something was thrown: its line says more than the pictures.
+  const lines = excerpts === "" ? "" : `<div class="excerpts">${excerpts}</div>`;
+  const pictures = `<div class="frames">${frames.map(frameHtml).join("")}</div>`;
   return `<section class="failure" aria-label="Failure">
 <h2 role="alert">${escaped(sentence)}</h2>
 ${details === "" ? "" : `<p class="small soft">${details}</p>`}
-<div class="frames">${frames.map(frameHtml).join("")}</div>
-${excerpts === "" ? "" : `<div class="excerpts">${excerpts}</div>`}</section>`;
+${rule === null ? lines + pictures : pictures + lines}</section>`;
 }
 
 function excerptHtml({ file, line, first, lines }: Excerpt, at: number): string {
