@@ -24,7 +24,7 @@ export const snapshot: Lesson = {
           "It copies the files of another follower",
         ],
         right: 0,
-        because: "The state after entry 90 contains all that entries 1 to 90 did.",
+        because: "The state after an entry contains all that the entries up to it did.",
       },
       cues: [
         {
