@@ -7,6 +7,8 @@ import { complaintsOf } from "../browser.ts";
 const SIZES = { wide: { width: 1440, height: 900 }, phone: { width: 390, height: 844 } } as const;
 const THEMES = ["light", "dark"] as const;
 const PATIENCE_MS = 40_000;
+/** The nodes of a cut network take so long to drift apart. */
+const DRIFT_MS = 700;
 const DRAWN = "new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))";
 const OVERHANG = "document.documentElement.scrollWidth - document.documentElement.clientWidth";
 
@@ -28,6 +30,7 @@ export class Camera {
   /** Waits until the page has `ready`; `shown` is scrolled into the window. */
   async shoot(page: Page, name: string, ready: string, shown: string | null = null): Promise<void> {
     await page.waitForSelector(ready);
+    await page.waitForTimeout(DRIFT_MS);
     for (const [size, viewport] of Object.entries(SIZES)) {
       await page.setViewportSize(viewport);
       await page.evaluate(DRAWN);
@@ -36,7 +39,8 @@ export class Camera {
       if (await page.evaluate(OVERHANG) !== 0) this.faults.push(`${name} is too wide: ${size}`);
       for (const colorScheme of THEMES) {
         await page.emulateMedia({ colorScheme });
-        await page.screenshot({ path: join(this.folder, `${name}-${size}-${colorScheme}.png`) });
+        const path = join(this.folder, `${name}-${size}-${colorScheme}.png`);
+        await page.screenshot({ path, animations: "disabled" });
       }
     }
     await page.setViewportSize(SIZES.wide);
@@ -48,7 +52,9 @@ export class Camera {
 
   /** A state did not come: notes that, with what the page says instead. */
   async giveUp(part: string, thrown: Error): Promise<void> {
-    const said = await [...this.complaints.keys()].at(-1)?.innerText("body");
+    const [page, complaints = []] = [...this.complaints].at(-1) ?? [];
+    const said = await page?.innerText("body");
+    this.faults.push(...complaints);
     this.faults.push(`${part}: ${thrown.message}\n${said?.slice(0, 1_500) ?? ""}`);
   }
 }
