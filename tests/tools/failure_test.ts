@@ -149,7 +149,7 @@ Deno.test("what only the simulator can see is told in three pictures, too", () =
 
 Deno.test("the hand-out, whose methods only throw, has a run to show", async () => {
   const scenario = scenarios.find((one) => one.name === "many elections")!;
-  const recording = (await record(scenario, 1, { ...ours, make: handOut }))!;
+  const recording = (await record(scenario, 1, { ...ours, make: handOut as Make }))!;
   assertEquals(failureOf(recording).sentence, "getState is not written yet");
   assertEquals(recordedNodes(recording, recording.endMs, 9).length, 7);
 });
