@@ -27,6 +27,7 @@ export const command = defineCommand({
     "$TRILOG_GROUP from $TRILOG_BOOTSTRAP, or from $KAFKA_BOOTSTRAP_SERVERS. For each message,",
     "such as `order 17`, it prints what it did, such as `charged order 17`. It is killed right",
     "after some of these lines, before it can acknowledge the message, and started again.",
+    "The kills end after --duration; then it has to finish.",
   ].join("\n"),
   examples: [
     "trilog chaos",

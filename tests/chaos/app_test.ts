@@ -31,6 +31,9 @@ Deno.test("a program that is killed before it acknowledges does things twice, un
       broken,
       /^BROKEN: it charged \d+ of 20 orders more than once;.*\n {2}order \d+ was /,
     );
-    assertMatch(kept, /^KEPT: it charged each of 20 orders once; the program was killed \d+ times/);
+    assertMatch(
+      kept,
+      /^KEPT: it charged each of 20 orders once; the program was killed [1-9]\d* times?/,
+    );
   });
 });

@@ -25,6 +25,8 @@ export interface AppSettings {
   readonly seed: number;
   readonly orders: number;
   readonly basePort: number;
+  /** Kills end so long after the first: a program that commits seldom would never come through. */
+  readonly durationMs: number;
 }
 
 const TOPIC = "orders";
@@ -70,6 +72,9 @@ class Trial {
   private stopped = false;
   private lastMs = 0;
   private kills = 0;
+  private firstKillMs: number | null = null;
+  /** What it printed before it died is still read, and is no reason for another kill. */
+  private killed: Deno.ChildProcess | null = null;
   /** Whether its group has acknowledged everything. */
   private finished = false;
 
@@ -178,6 +183,10 @@ class Trial {
     this.lastMs = systemClock.monotonicMs();
     const left = 1 - this.done.size / this.settings.orders;
     if (left <= SPARED_PART || !this.random.chance(KILLED_PERCENT / 100)) return;
+    this.firstKillMs ??= this.lastMs;
+    const isLate = this.lastMs - this.firstKillMs > this.settings.durationMs;
+    if (isLate || this.killed === this.process) return;
+    this.killed = this.process;
     this.kills += 1;
     this.report(`kill -9 after "${line.trim()}"`);
     this.kill();

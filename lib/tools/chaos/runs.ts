@@ -55,6 +55,7 @@ export async function breakClusters(
 }
 
 export interface AppOptions {
+  readonly duration: number;
   readonly app: string;
   readonly orders: number;
   readonly basePort: number;
@@ -64,12 +65,17 @@ export interface AppOptions {
 
 /** The same for a program of the user's: see `app.ts`. */
 export async function testApp(
-  { app, orders, basePort, seed = systemRandom.below(HIGHEST_SEED) }: AppOptions,
+  { app, orders, basePort, duration: durationMs, seed = systemRandom.below(HIGHEST_SEED) }:
+    AppOptions,
   { json, terminal, signal }: Telling,
 ): Promise<number> {
   const report = (line: string) => printError(terminal, line);
   report(`seed ${seed}: starting the servers`);
-  const judged = await breakApp({ command: app, orders, basePort, seed }, report, signal);
+  const judged = await breakApp(
+    { command: app, orders, basePort, seed, durationMs },
+    report,
+    signal,
+  );
   if (judged === null) return exitStatus.interrupted;
   const { lines, ...result } = judged;
   await terminal.print(json ? JSON.stringify({ seed, ...result }) : lines.join("\n"));
