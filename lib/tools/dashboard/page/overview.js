@@ -20,7 +20,6 @@ export function Overview() {
   const servers = entriesOf("server").sort((left, right) => left.at - right.at);
   return html`
     <${Headline} />
-    <${TopicBars} />
     <section aria-label="Servers" class="servers">${servers.map((server) =>
       html`<${Server} key=${server.id} ...${server} />`
     )}</section>
@@ -43,6 +42,7 @@ function Headline() {
   const { level, findings, more, stale } = store.entries.get("cluster");
   return html`
     <${Findings} level=${level} findings=${findings}>
+      <${TopicBars} />
       ${stale && html`<p class="small">Below is the last state that ${store.by} has.</p>`}
       ${more > 0 && html`<p class="small soft">and ${more} more: <code>trilog explain</code></p>`}
     <//>

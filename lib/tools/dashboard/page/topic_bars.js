@@ -19,7 +19,7 @@ export function TopicBars() {
   const topics = entriesOf("topic");
   if (topics.length === 0) return null;
   return html`
-    <section class="card" aria-label="Topics">
+    <section class="effect" aria-label="Topics">
       <${Bars} topics=${topics} />
     </section>
   `;
