@@ -152,7 +152,8 @@ function withoutMajority(evidence: Evidence): Finding {
       `${silent.length === 0 ? "the" : "the other"} managers answer, and elect no leader`,
     );
   }
-  const messages = silent.some((manager) => isOfServer(manager, status))
+  const messages = status.brokers.some(({ id }) => hasEnded(contacts.get(id)?.failure ?? "")) ||
+      silent.some((one) => isOfServer(one, status))
     ? "Partitions that need the missing servers for a majority have stopped, too"
     : "Producing and consuming go on";
   return {

@@ -314,6 +314,10 @@ Deno.test("without a majority of the managers nothing else is claimed", () => {
   assertEquals(findings.length, 1);
   assertStringIncludes(findings[0].text, "2 of 3 are needed");
   assertStringIncludes(findings[0].text, "Producing and consuming go on");
+  const [worse] = explainCluster(
+    evidence({}, { stale: true, contacts: refused("m2", "m3", "b2") }),
+  );
+  assertStringIncludes(worse.text, "for a majority have stopped, too");
   assertStringIncludes(
     findings[0].fact,
     "m2 (m2:9001) cannot be asked: Connection refused; m3 (m3:9001) cannot be asked",
