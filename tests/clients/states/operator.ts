@@ -25,6 +25,8 @@ async function busyCluster(harness: Harness): Promise<QueueCluster> {
     }
   };
   feed().catch(() => {});
+  // Brokers count a lag from a group's first commit on.
+  await cluster.done(["consume", "orders", "--group", "billing", "--follow", "--max", "20"]);
   const words = ["--group", "billing", "--follow", "--session-timeout", "5m"];
   const billing = cluster.start("consume", "orders", ...words);
   await billing.line("stdout", /order/);
