@@ -115,6 +115,7 @@ export async function disks(harness: Harness, camera: Camera): Promise<void> {
   const disk = await SmallDisk.mount(join(cluster.data, "b1"), "64m");
   if (typeof disk === "string") return console.log(`no full disk: ${disk}`);
   harness.defer(() => disk.unmount());
+  Deno.chmodSync(disk.directory, 0o700);
   const [, second] = ["b1", "b2", "b3"].map((id) => cluster.addBroker(id));
   await cluster.ready();
   await cluster.createTopic("orders", 1);
