@@ -45,6 +45,12 @@ export async function measured(
   return { perSecond: Math.round(messages / tookMs * 1_000), ...latencies(samples) };
 }
 
+export function rates(messages: number, size: number, tookMs: number): Record<string, number> {
+  const messagesPerSecond = Math.round(messages / tookMs * 1_000);
+  const megabytesPerSecond = rounded(messagesPerSecond * size / 1e6);
+  return { messagesPerSecond, megabytesPerSecond, seconds: rounded(tookMs / 1_000) };
+}
+
 export function latencies(samples: Samples): Record<string, number> {
   return {
     p50Ms: rounded(samples.quantile(0.5)),

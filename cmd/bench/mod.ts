@@ -11,13 +11,13 @@ import {
 } from "../../lib/tools/cli/command.ts";
 import type { Flags, FlagValues } from "../../lib/tools/cli/flags.ts";
 import { exitStatus } from "../../lib/tools/cli/program.ts";
-import { Samples } from "../../lib/tools/cli/samples.ts";
 import { systemClock } from "../../lib/base/system_clock.ts";
 import type { Client } from "../../lib/queue/client/client.ts";
 import type { Producer } from "../../lib/queue/client/producer.ts";
 import { createTopicMethod, deleteTopicMethod } from "../../lib/queue/protocol/mod.ts";
 import { measureFailover } from "./failover.ts";
-import { latencies, printFigures, rounded } from "./figures.ts";
+import { printFigures, rates, rounded } from "./figures.ts";
+import { type Load, produceMany } from "./produce.ts";
 import { benchAtm, benchKv } from "./store.ts";
 import { withClient } from "../../lib/tools/operations/queue_client.ts";
 
@@ -157,43 +157,6 @@ export const command = defineCommand({
   subcommands: [produce, consume, latency, failover, benchKv, benchAtm],
 });
 
-interface Load {
-  readonly topic: string;
-  readonly partitions: number;
-  /** Bytes of a message. */
-  readonly size: number;
-  readonly messages: number;
-  readonly inFlight: number;
-}
-
-/** Keeps `inFlight` messages under way until all are acknowledged. */
-async function produceMany(producer: Producer, load: Load): Promise<Record<string, number>> {
-  const value = new Uint8Array(load.size).fill(97);
-  const samples = new Samples(load.messages);
-  const { promise, resolve, reject } = Promise.withResolvers<void>();
-  let sent = 0;
-  const sendNext = () => {
-    const sentAtMs = systemClock.monotonicMs();
-    const message = { value, partition: sent % load.partitions };
-    sent += 1;
-    producer.enqueue(load.topic, message, (error) => {
-      if (error !== null) return reject(error);
-      samples.add(systemClock.monotonicMs() - sentAtMs);
-      if (sent < load.messages) sendNext();
-      else if (samples.count === load.messages) resolve();
-    });
-  };
-  const startMs = systemClock.monotonicMs();
-  for (let at = 0; at < Math.min(load.inFlight, load.messages); at += 1) sendNext();
-  await promise;
-  const tookMs = systemClock.monotonicMs() - startMs;
-  return {
-    messages: load.messages,
-    ...rates(load.messages, load.size, tookMs),
-    ...latencies(samples),
-  };
-}
-
 async function readAll(client: Client, topic: string, partition: number): Promise<number> {
   const end = await client.offset(topic, partition, "latest");
   const reader = client.reader(topic, partition, { from: 0 });
@@ -226,9 +189,3 @@ function withTopic(
 }
 
 const TOPIC_MS = 10_000;
-
-function rates(messages: number, size: number, tookMs: number): Record<string, number> {
-  const messagesPerSecond = Math.round(messages / tookMs * 1_000);
-  const megabytesPerSecond = rounded(messagesPerSecond * size / 1e6);
-  return { messagesPerSecond, megabytesPerSecond, seconds: rounded(tookMs / 1_000) };
-}

@@ -85,3 +85,14 @@ export class CostMeter {
     return { result, cost: { client, leader, follower } };
   }
 }
+
+/** The figures of a load, and `serverMicros`: processor time of all servers for each of its `operations`. */
+export async function withServerMicros(
+  servers: readonly number[],
+  load: () => Promise<Readonly<Record<string, number>>>,
+): Promise<Record<string, number>> {
+  const spent = () => servers.reduce((sum, pid) => sum + processorMicros(pid).own, 0);
+  const before = spent();
+  const figures = await load();
+  return { ...figures, serverMicros: (spent() - before) / figures.operations };
+}

@@ -1,67 +1,69 @@
-/** A system that is measured: three nodes on loopback, started for one round and stopped again. */
+/** A system that is measured: three nodes on loopback. */
 
-import { eventually } from "../../e2e/harness.ts";
-import type { Figures, Load } from "./load.ts";
+import { eventually, type Harness } from "../../e2e/harness.ts";
+
+/** What one measurement gives, by name; times in milliseconds. */
+export type Figures = Readonly<Record<string, number>>;
 
 /** A load on queues whose messages are replicated three times and confirmed. */
-export interface QueueLoad extends Load {
+export interface QueueLoad {
   readonly queues: number;
   /** Bytes of a message. */
   readonly size: number;
+  readonly inFlight: number;
+}
+
+/** What Kafka's clients need of a system that speaks their protocol. */
+export interface KafkaSide {
+  readonly bootstrap: string;
+  /** The name of a topic with so many partitions, which lasts until another one is asked for. */
+  topic(partitions: number): Promise<string>;
 }
 
 /** Three running nodes. What a system does not offer is missing. */
 export interface Nodes {
-  publish?(load: QueueLoad): Promise<Figures>;
-  /** More queues than this take minutes to make. */
-  readonly mostQueues?: number;
-  put?(load: Load): Promise<Figures>;
-  /** Linearizable reads. */
-  get?(load: Load): Promise<Figures>;
-  /** Kills the leader of a queue (-9); milliseconds without a confirmation. Ends the measuring. */
-  failover?(): Promise<number>;
-  stop(): Promise<void>;
+  pids(): readonly number[];
+  readonly kafka?: KafkaSide;
+  /** Through the system's own client: `perSecond`, `p50Ms`, `p99Ms`, `serverMicros`. */
+  publish?(load: QueueLoad): Promise<Figures> | null;
+  /** `setPerSecond`, `setP50Ms`, and `getPerSecond` of linearizable reads. */
+  store?(inFlight: number): Promise<Figures>;
+  /** `transferPerSecond`. */
+  bank?(inFlight: number): Promise<Figures>;
+  /** Kills leaders (-9), up to so many; for each the milliseconds without a confirmation. */
+  failover?(kills: number): Promise<readonly number[]>;
 }
 
 export interface Peer {
   readonly name: string;
   /** When it confirms a write. */
   readonly confirms: string;
-  /** The program that has to be installed; null for our own. */
-  readonly program: string | null;
-  /** Starts three nodes that keep their files below `directory`. */
-  start(directory: string): Promise<Nodes>;
+  /** Its version; null, after a line that says what is missing, where it cannot run here. */
+  version(): string | null;
+  /** The harness stops the nodes and removes their files. */
+  start(harness: Harness): Promise<Nodes>;
 }
 
-/** Whether a program is on the PATH. */
-export async function isInstalled(program: string): Promise<boolean> {
-  const { success } = await new Deno.Command("sh", {
-    args: ["-c", `command -v ${program}`],
-    stdout: "null",
-    stderr: "null",
-  }).output();
-  return success;
+/** The first version number that a program prints; null where there is no program. */
+export function versionOf(program: string | null, ...args: string[]): string | null {
+  if (program === null) return null;
+  const { stdout } = new Deno.Command(program, { args, stderr: "null" }).outputSync();
+  return /\d+\.\d+\.\d+/.exec(new TextDecoder().decode(stdout))?.[0] ?? "unknown";
 }
 
-/** A node's process, whose output goes into a file. */
-export function startNode(
+/** What a program prints, which must succeed. It may take minutes. */
+export async function outputOf(
   program: string,
   args: readonly string[],
-  env: Readonly<Record<string, string>> = {},
-): Deno.ChildProcess {
-  const streams = { stdin: "null", stdout: "null", stderr: "null" } as const;
-  return new Deno.Command(program, { args: [...args], env: { ...env }, ...streams }).spawn();
-}
-
-export async function stopNodes(nodes: readonly Deno.ChildProcess[]): Promise<void> {
-  for (const node of nodes) {
-    try {
-      node.kill("SIGKILL");
-    } catch {
-      // It has ended already.
-    }
-  }
-  await Promise.all(nodes.map(({ status }) => status));
+  options: Pick<Deno.CommandOptions, "cwd" | "env"> = {},
+): Promise<string> {
+  const { success, stdout, stderr } = await new Deno.Command(program, {
+    ...options,
+    args: [...args],
+  }).output();
+  const [printed, errors] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
+  if (success) return printed;
+  throw new Error(`Cannot run ${program} ${args.join(" ")}: ${errors}${printed}`);
 }
 
 /** Waits until something listens at each of these ports. */
@@ -70,32 +72,23 @@ export async function listening(ports: readonly number[]): Promise<void> {
     await eventually(`port ${port}`, async () => {
       (await Deno.connect({ hostname: "127.0.0.1", port })).close();
       return true;
-    });
+    }, 120_000);
   }
 }
 
 /**
- * Confirms one write after another, calls `kill` once, and gives the longest time without a
- * confirmation after that, in milliseconds. `write` rejects or is given up after `patienceMs`.
+ * Keeps one set of queues at a time, so that those of an earlier row cost a later one nothing. The
+ * function that it gives resolves when there are so many.
  */
-export async function longestGap(
-  write: () => Promise<unknown>,
-  kill: () => void,
-  watchMs: number,
-): Promise<number> {
-  for (let count = 0; count < 100; count += 1) await write();
-  kill();
-  let lastMs = performance.now();
-  const endMs = lastMs + watchMs;
-  let longestMs = 0;
-  while (lastMs < endMs && performance.now() < endMs + 10_000) {
-    try {
-      await write();
-      longestMs = Math.max(longestMs, performance.now() - lastMs);
-      lastMs = performance.now();
-    } catch {
-      await new Promise((resolve) => setTimeout(resolve, 2));
-    }
-  }
-  return longestMs;
+export function oneWidth(
+  create: (count: number) => Promise<unknown>,
+  remove: (count: number) => Promise<unknown>,
+): (count: number) => Promise<void> {
+  let present: number | null = null;
+  return async (count) => {
+    if (count === present) return;
+    if (present !== null) await remove(present);
+    present = count;
+    await create(count);
+  };
 }

@@ -1,115 +1,81 @@
 /** RabbitMQ: quorum queues of three replicas, which sync a shared log before they confirm. */
 
-import { Buffer } from "node:buffer";
-import amqp from "amqplib";
-import { join } from "@std/path";
-import { timed } from "./load.ts";
-import { listening, longestGap, type Nodes, type Peer, startNode, stopNodes } from "./peer.ts";
+import { existsSync } from "@std/fs";
+import { dirname, join } from "@std/path";
+import { freePort, type Harness } from "../../e2e/harness.ts";
+import { findProgram } from "../../programs.ts";
+import { GoClient, hasGo } from "./go_client.ts";
+import { listening, outputOf, type Peer, versionOf } from "./peer.ts";
 
-const PORTS = [15_671, 15_672, 15_673];
-const COOKIE = "trilogbench";
-const QUORUM = { "x-queue-type": "quorum", "x-quorum-initial-group-size": 3 };
-const WATCH_MS = 8_000;
+/** Debian's programs on the PATH change the user; these are what they run. */
+const DEBIAN = "/usr/lib/rabbitmq/bin/rabbitmqctl";
+const ON_LOOPBACK = "-kernel inet_dist_use_interface {127,0,0,1}";
+
+function findControl(): string | null {
+  return existsSync(DEBIAN) ? DEBIAN : findProgram("rabbitmqctl", ["rabbitmqctl"], ["version"]);
+}
 
 export const rabbitmq: Peer = {
-  name: "RabbitMQ quorum queues",
-  confirms: "synced on 2 of 3",
-  program: "rabbitmq-server",
+  name: "RabbitMQ",
+  confirms: "synced",
+  version: () => hasGo() ? versionOf(findControl(), "version") : null,
 
-  async start(directory: string): Promise<Nodes> {
-    const nodes = PORTS.map((port, at) => {
-      const home = join(directory, `r${at}`);
-      Deno.mkdirSync(home);
-      return startNode("/usr/lib/rabbitmq/bin/rabbitmq-server", [], {
-        HOME: home,
-        RABBITMQ_NODENAME: `r${at}@localhost`,
-        RABBITMQ_NODE_PORT: String(port),
-        RABBITMQ_DIST_PORT: String(port + 10_000),
-        RABBITMQ_MNESIA_BASE: join(home, "data"),
-        RABBITMQ_LOG_BASE: join(home, "log"),
-        RABBITMQ_PID_FILE: join(home, "pid"),
-        RABBITMQ_ENABLED_PLUGINS_FILE: join(home, "plugins"),
-        RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: `-setcookie ${COOKIE}`,
-      });
-    });
-    await listening(PORTS);
-    // Each node is a child of the shell script that was started.
-    const kill = (at: number) =>
-      Deno.kill(Number(Deno.readTextFileSync(join(directory, `r${at}`, "pid"))), "SIGKILL");
-    for (const at of [1, 2]) {
-      for (
-        const words of [["stop_app"], ["reset"], ["join_cluster", "r0@localhost"], ["start_app"]]
-      ) {
-        await control(join(directory, `r${at}`), `r${at}@localhost`, words);
-      }
+  async start(harness) {
+    const home = harness.temporaryDirectory();
+    const control = findControl()!;
+    const env = {
+      HOME: home,
+      ERL_EPMD_PORT: String(freePort()),
+      ERL_EPMD_ADDRESS: "127.0.0.1",
+      RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: ON_LOOPBACK,
+      RABBITMQ_CTL_ERL_ARGS: ON_LOOPBACK,
+    };
+    Deno.writeTextFileSync(join(home, ".erlang.cookie"), crypto.randomUUID(), { mode: 0o600 });
+    // Else the first node starts one that outlives it.
+    startWith(harness, env, "epmd");
+    await listening([Number(env.ERL_EPMD_PORT)]);
+    const ports = [0, 1, 2].map(freePort);
+    const server = join(dirname(control), "rabbitmq-server");
+    for (const [at, port] of ports.entries()) {
+      startWith(harness, { ...env, ...nodeSettings(home, at, port) }, server);
     }
-    const { connection, channel } = await open(PORTS[0]);
-    let made = 0;
+    await listening(ports);
+    await outputOf(control, ["-n", "r0@localhost", "await_online_nodes", "3"], { env });
+    const pids = [0, 1, 2].map((at) => Number(Deno.readTextFileSync(join(home, `${at}.pid`))));
+    const client = new GoClient("rabbitmq", ports, pids);
     return {
-      async publish({ queues, size, ...load }) {
-        const names = Array.from({ length: queues }, () => `q${made++}`);
-        for (const name of names) await declare(channel, name);
-        const message = Buffer.alloc(size, 97);
-        const publish = (number: number) => confirmed(channel, names[number % queues], message);
-        await timed({ ...load, operations: load.operations / 10 }, publish);
-        const figures = await timed(load, publish);
-        for (const name of names) await channel.deleteQueue(name);
-        return figures;
-      },
-      async failover() {
-        await declare(channel, "failover");
-        const other = await open(PORTS[1]);
-        const message = Buffer.alloc(100, 97);
-        const publish = () => within(300, confirmed(other.channel, "failover", message));
-        // A quorum queue's first leader is on the node that declared it.
-        return await longestGap(publish, () => kill(0), WATCH_MS);
-      },
-      async stop() {
-        await within(1_000, connection.close()).catch(() => {});
-        for (const at of [1, 2]) kill(at);
-        await stopNodes(nodes);
-      },
+      pids: () => pids,
+      publish: (load) => client.write(load),
+      failover: () => client.failover(),
     };
   },
 };
 
-async function open(port: number) {
-  const connection = await amqp.connect(`amqp://guest:guest@127.0.0.1:${port}`);
-  connection.on("error", () => {});
-  const channel = await connection.createConfirmChannel();
-  channel.on("error", () => {});
-  return { connection, channel };
+function startWith(harness: Harness, env: Record<string, string>, program: string): void {
+  const settings = Object.entries(env).map(([name, value]) => `${name}=${value}`);
+  harness.startCommand("env", ...settings, program);
 }
 
-type Channel = Awaited<ReturnType<typeof open>>["channel"];
-
-async function declare(channel: Channel, name: string): Promise<void> {
-  await channel.assertQueue(name, { durable: true, arguments: QUORUM });
-}
-
-function confirmed(channel: Channel, queue: string, message: Buffer): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const settle = (error: unknown) => error ? reject(error) : resolve();
-    channel.sendToQueue(queue, message, { persistent: true }, settle);
-  });
-}
-
-async function within<T>(limitMs: number, work: Promise<T>): Promise<T> {
-  const { promise, reject } = Promise.withResolvers<never>();
-  const timer = setTimeout(() => reject(new Error("no answer in time")), limitMs);
-  try {
-    return await Promise.race([work, promise]);
-  } finally {
-    clearTimeout(timer);
-  }
-}
-
-async function control(home: string, node: string, words: readonly string[]): Promise<void> {
-  const { success, stderr } = await new Deno.Command("/usr/lib/rabbitmq/bin/rabbitmqctl", {
-    args: ["--erlang-cookie", COOKIE, "-n", node, ...words],
-    env: { HOME: home },
-    stdout: "null",
-    stderr: "piped",
-  }).output();
-  if (!success) throw new Error(new TextDecoder().decode(stderr));
+/** Writes the files of a node, and gives the variables that name them. */
+function nodeSettings(home: string, at: number, port: number): Record<string, string> {
+  const path = (ending: string) => join(home, `${at}.${ending}`);
+  const lines = [
+    `listeners.tcp.1 = 127.0.0.1:${port}`,
+    "cluster_formation.peer_discovery_backend = classic_config",
+    ...[0, 1, 2].map((n) => `cluster_formation.classic_config.nodes.${n + 1} = r${n}@localhost`),
+    "log.file.level = warning",
+  ];
+  Deno.writeTextFileSync(path("conf"), `${lines.join("\n")}\n`);
+  Deno.writeTextFileSync(path("plugins"), "[].\n");
+  return {
+    // With this the script becomes the node, which so ends with the process that was started.
+    RUNNING_UNDER_SYSTEMD: "true",
+    RABBITMQ_NODENAME: `r${at}@localhost`,
+    RABBITMQ_DIST_PORT: String(freePort()),
+    RABBITMQ_MNESIA_BASE: path("data"),
+    RABBITMQ_LOG_BASE: path("log"),
+    RABBITMQ_CONFIG_FILE: path("conf"),
+    RABBITMQ_PID_FILE: path("pid"),
+    RABBITMQ_ENABLED_PLUGINS_FILE: path("plugins"),
+  };
 }

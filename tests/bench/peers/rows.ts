@@ -1,62 +1,185 @@
-/** What is measured of every system, and how a result reads. */
+/** What is measured of the systems, in parts that can be run alone, and how a figure reads. */
 
-import type { Figures } from "./load.ts";
-import type { Nodes } from "./peer.ts";
+import { nowMs, sleep } from "../../e2e/harness.ts";
+import { memoryMiB, processorMicros } from "../processor_time.ts";
+import { hasJava, hasKcat, type KafkaClients } from "./kafka_clients.ts";
+import type { Figures, Nodes } from "./peer.ts";
+
+/** Only of rates more is better. */
+export type Unit = "/s" | " ms" | " us" | " %" | " MiB";
 
 export interface Row {
   readonly title: string;
+  /** Its name among the figures of its load. */
+  readonly field: string;
+  readonly unit: Unit;
+  readonly isInChart?: boolean;
+}
+
+export interface Context {
+  readonly clients: KafkaClients;
+  readonly kills: number;
+}
+
+/** One load, and the rows that it fills. */
+export interface Load {
+  readonly rows: readonly Row[];
+  /** Runs before the rounds that count; default: one. Null: a single round, and no run before it. */
+  readonly warmUps?: number | null;
   /** Null where the system does not offer it. */
-  readonly measure: (nodes: Nodes, isOurs: boolean) => Promise<Figures> | null;
-  /** The figure that is compared; times are better when smaller. */
-  readonly by: keyof Figures;
+  run(nodes: Nodes, context: Context): Promise<Figures | null> | null | undefined;
 }
 
-/** A faster system gets more to do, so that every measurement takes some seconds. */
-function queues(count: number, size: number, ours: number, theirs: number): Row {
-  const of = count === 1 ? "1 queue" : `${count} queues`;
+export interface Part {
+  readonly name: string;
+  /** Those beside trilog. */
+  readonly peers: readonly string[];
+  /** Whether its clients are installed. */
+  readonly canRun?: () => boolean;
+  readonly loads: readonly Load[];
+}
+
+const ALL_PEERS = ["Kafka", "NATS JetStream", "RabbitMQ", "etcd"];
+const WIDTHS = [1, 8, 64, 500];
+const IDLE_MS = 3_000;
+/** Kafka's machines compile for about so many of the first loads. */
+const FIRST_WARM_UPS = 4;
+
+function shape(size: number, count: number): string {
+  return `${size === 1_024 ? "1 KiB" : `${size} B`}, ${count} partition${count === 1 ? "" : "s"}`;
+}
+
+function rate(title: string, isInChart = false, field = "perSecond"): Row {
+  return { title, field, unit: "/s", isInChart };
+}
+
+/** `messages`: of 100 B and of 1 KiB. */
+function kafkaLoads(client: "librdkafka" | "producer", title: string, messages: number[]): Load[] {
+  return WIDTHS.flatMap((partitions) =>
+    [100, 1_024].map((size, at): Load => ({
+      rows: [rate(`${title}, ${shape(size, partitions)}`, partitions === 8)],
+      warmUps: at > 0 ? 0 : partitions === 1 ? FIRST_WARM_UPS : 1,
+      run: ({ kafka }, { clients }) =>
+        kafka && clients[client](kafka, { partitions, size, messages: messages[at] }),
+    }))
+  );
+}
+
+function consuming(): Load {
+  const load = { partitions: 4, size: 100, messages: 2_000_000 };
+  const filled = new WeakSet<Nodes>();
   return {
-    title: `publish, ${size === 1_024 ? "1 KiB" : `${size} B`}, 1,000 in flight, ${of}`,
-    by: "perSecond",
-    measure: (nodes, isOurs) => {
-      if (nodes.publish === undefined || count > (nodes.mostQueues ?? Infinity)) return null;
-      const operations = isOurs ? ours : theirs;
-      return nodes.publish({ queues: count, size, operations, inFlight: 1_000 });
+    rows: [rate(`Kafka's consumer, ${shape(load.size, load.partitions)}`)],
+    warmUps: 2,
+    async run(nodes, { clients }) {
+      if (nodes.kafka === undefined) return null;
+      if (!filled.has(nodes)) await clients.producer(nodes.kafka, load);
+      filled.add(nodes);
+      return await clients.consumer(nodes.kafka, load);
     },
   };
 }
 
-/** Queue loads only; a row of a store is missing where `operation` is. */
-function store(title: string, operation: "put" | "get", inFlight: number, by: Row["by"]): Row {
+function publishing(queues: number, size: number): Load {
+  const title = `own client, ${shape(size, queues)}`;
+  const cost: Row = {
+    title: `${title}: servers' time a message`,
+    field: "serverMicros",
+    unit: " us",
+  };
   return {
-    title,
-    by,
-    measure: (nodes, isOurs) => {
-      const operations = inFlight === 1 ? 2_000 : isOurs ? 100_000 : 20_000;
-      return nodes[operation]?.({ operations, inFlight }) ?? null;
-    },
+    rows: [rate(title, queues === 1 && size === 100), ...queues >= 64 ? [cost] : []],
+    warmUps: size === 100 ? 1 : 0,
+    run: (nodes) => nodes.publish?.({ queues, size, inFlight: 1_000 }),
   };
 }
 
-export const ROWS: readonly Row[] = [
-  queues(1, 100, 1_000_000, 60_000),
-  queues(8, 100, 500_000, 60_000),
-  queues(64, 100, 300_000, 40_000),
-  queues(500, 100, 150_000, 30_000),
-  queues(1, 1_024, 300_000, 40_000),
-  {
-    title: "publish one at a time, 100 B: median",
-    by: "p50Ms",
-    measure: (nodes) =>
-      nodes.publish?.({ queues: 1, size: 100, operations: 3_000, inFlight: 1 }) ?? null,
+const oneAtATime: Load = {
+  rows: [
+    { title: "own client, one at a time: median", field: "p50Ms", unit: " ms", isInChart: true },
+    { title: "own client, one at a time: 99 %", field: "p99Ms", unit: " ms" },
+  ],
+  run: (nodes) => nodes.publish?.({ queues: 1, size: 100, inFlight: 1 }),
+};
+
+const storeLoads: readonly Load[] = [{
+  rows: [
+    rate("store: set, 100 B, 256 in flight", true, "setPerSecond"),
+    rate("store: linearizable get, 256 in flight", false, "getPerSecond"),
+  ],
+  run: (nodes) => nodes.store?.(256),
+}, {
+  rows: [{ title: "store: set, one at a time: median", field: "setP50Ms", unit: " ms" }],
+  warmUps: 0,
+  run: (nodes) => nodes.store?.(1),
+}, {
+  rows: [rate("bank: transfers, 1,000 in flight", false, "transferPerSecond")],
+  run: (nodes) => nodes.bank?.(1_000),
+}];
+
+const idle: Load = {
+  rows: [
+    { title: "three idle servers: of a core", field: "percent", unit: " %" },
+    { title: "three idle servers: memory", field: "memory", unit: " MiB" },
+  ],
+  async run(nodes) {
+    const sum = (of: (pid: number) => number) =>
+      nodes.pids().reduce((all, pid) => all + of(pid), 0);
+    const spent = () => sum((pid) => processorMicros(pid).own);
+    const [startMs, before] = [nowMs(), spent()];
+    await sleep(IDLE_MS);
+    return { percent: (spent() - before) / (nowMs() - startMs) / 10, memory: sum(memoryMiB) };
   },
-  store("put, 100 B, 256 in flight", "put", 256, "perSecond"),
-  store("linearizable get, 256 in flight", "get", 256, "perSecond"),
-  store("put one at a time, 100 B: median", "put", 1, "p50Ms"),
+};
+
+const failover: Load = {
+  rows: [
+    { title: "leader killed (-9): gap, median", field: "median", unit: " ms", isInChart: true },
+    { title: "leader killed (-9): gap, worst", field: "worst", unit: " ms" },
+  ],
+  warmUps: null,
+  async run(nodes, { kills }) {
+    const gaps = await nodes.failover?.(kills) ?? [];
+    if (gaps.length === 0) return null;
+    return { median: median(gaps), ...gaps.length > 1 ? { worst: Math.max(...gaps) } : {} };
+  },
+};
+
+/** In the order in which they run: idle servers are new ones, and kills come last. */
+export const PARTS: readonly Part[] = [
+  { name: "idle", peers: ALL_PEERS, loads: [idle] },
+  {
+    name: "librdkafka",
+    peers: ["Kafka"],
+    canRun: hasKcat,
+    loads: kafkaLoads("librdkafka", "librdkafka", [1_000_000, 100_000]),
+  },
+  {
+    name: "java",
+    peers: ["Kafka"],
+    canRun: hasJava,
+    loads: [...kafkaLoads("producer", "Kafka's producer", [300_000, 40_000]), consuming()],
+  },
+  {
+    name: "own",
+    peers: ["NATS JetStream", "RabbitMQ"],
+    loads: [
+      oneAtATime,
+      publishing(1, 100),
+      publishing(1, 1_024),
+      ...WIDTHS.slice(1).map((queues) => publishing(queues, 100)),
+    ],
+  },
+  { name: "store", peers: ["etcd"], loads: storeLoads },
+  { name: "failover", peers: ALL_PEERS, loads: [failover] },
 ];
 
-/** A rate or a time as people read it. */
-export function shown(by: Row["by"], value: number): string {
-  return by === "perSecond"
-    ? `${Math.round(value).toLocaleString("en")}/s`
-    : `${value < 10 ? value.toFixed(2) : Math.round(value)} ms`;
+export function median(values: readonly number[]): number {
+  return values.toSorted((left, right) => left - right)[values.length >> 1];
+}
+
+/** A figure as people read it. */
+export function shown(value: number, unit: Unit): string {
+  const digits = value < 10 ? value.toFixed(unit === " ms" ? 2 : 1) : null;
+  return `${digits ?? Math.round(value).toLocaleString("en")}${unit}`;
 }

@@ -1,52 +1,133 @@
-/** Ours: the single file, measured by its own `trilog bench`. */
+/** Ours: three `trilog server` processes; three nodes of the store or the bank when they are asked for. */
 
-import { Harness } from "../../e2e/harness.ts";
-import { KvCluster } from "../../e2e/kv_cluster.ts";
-import { QueueCluster } from "../../e2e/queue_cluster.ts";
+import { join } from "@std/path";
+import { produceMany } from "../../../cmd/bench/produce.ts";
+import { Client } from "../../../lib/queue/client/mod.ts";
+import { eventually, freePort, type Harness } from "../../e2e/harness.ts";
+import { Servers } from "../../e2e/servers.ts";
 import { figuresOf } from "../figures.ts";
-import type { Figures, Load } from "./load.ts";
-import type { Peer } from "./peer.ts";
+import { withServerMicros } from "../processor_time.ts";
+import { gapsOfKills, type Mortal } from "./kafka_clients.ts";
+import { type Figures, oneWidth, type Peer, type QueueLoad, versionOf } from "./peer.ts";
 
-/** A queue cluster and a store; each measures against the system of its kind. */
 export function trilog(binary: string): Peer {
   return {
     name: "trilog",
-    confirms: "synced on 2 of 3",
-    program: null,
+    confirms: "synced",
+    version: () => versionOf(binary, "--version"),
 
-    async start() {
-      const harness = new Harness(binary);
-      const cluster = new QueueCluster(harness);
-      const store = await KvCluster.start(harness, 3, ["--log-level", "warn"]);
-      await cluster.ready();
-      const addresses = store.nodes.map(({ address }) => address).join(",");
-      const onStore = (operation: "set" | "get") => async (load: Load): Promise<Figures> => {
-        const words = ["kv", "--connect", addresses, ...countsOf(load)];
-        const figures = await figuresOf(harness, words);
-        return {
-          perSecond: figures[`${operation}PerSecond`],
-          p50Ms: figures[`${operation}P50Ms`],
-          p99Ms: figures[`${operation}P99Ms`],
-        };
-      };
+    async start(harness) {
+      const queue = new Queue(harness);
+      await queue.servers.grown(3, 3);
       return {
-        async publish({ queues, size, ...load }) {
-          const shape = ["--partitions", String(queues), "--size", String(size)];
-          const words = ["produce", "--bootstrap", cluster.bootstrap, ...shape, ...countsOf(load)];
-          const { messagesPerSecond, p50Ms, p99Ms } = await figuresOf(harness, words);
-          return { perSecond: messagesPerSecond, p50Ms, p99Ms };
-        },
-        put: onStore("set"),
-        get: onStore("get"),
-        async failover() {
-          return (await figuresOf(harness, ["failover", "--runs", "1"])).maxMs;
-        },
-        stop: () => harness.dispose(),
+        pids: () => Object.values(queue.processes()),
+        kafka: queue,
+        publish: (load) => queue.publish(load),
+        store: benchOf(harness, "kv"),
+        bank: benchOf(harness, "atm"),
+        failover: (kills) => gapsOfKills(harness, queue, kills),
       };
     },
   };
 }
 
-function countsOf({ operations, inFlight }: Load): string[] {
-  return ["--messages", String(operations), "--in-flight", String(inFlight)];
+class Queue implements Mortal {
+  readonly servers: Servers;
+  readonly bootstrap: string;
+  private readonly pids: number[];
+  private client: Client | null = null;
+  private readonly width = oneWidth(
+    async (count) => {
+      await this.servers.cluster.createTopic(`t${count}`, count);
+      await this.servers.cluster.allOk();
+    },
+    (count) => this.servers.cluster.done(["topic", "delete", `t${count}`, "--yes"]),
+  );
+
+  constructor(harness: Harness) {
+    this.servers = new Servers(harness);
+    this.bootstrap = this.servers.cluster.bootstrap = this.servers.addresses.join(",");
+    this.pids = [0, 1, 2].map((at) => this.launch(at).pid);
+    harness.defer(() => this.client?.close());
+  }
+
+  async topic(partitions: number): Promise<string> {
+    await this.width(partitions);
+    return `t${partitions}`;
+  }
+
+  /** As `trilog bench produce`, from a process that stays warm. */
+  async publish({ queues, size, inFlight }: QueueLoad): Promise<Figures> {
+    const topic = await this.topic(queues);
+    this.client ??= await Client.connect({ bootstrap: this.servers.addresses });
+    const producer = this.client.producer(inFlight === 1 ? { lingerMs: 0 } : {});
+    await producer.prepare(topic);
+    // About a second and a half each.
+    const messages = inFlight === 1 ? 2_000 : Math.round(4e7 / Math.sqrt(queues * size * 100));
+    const load = { topic, partitions: queues, size, messages, inFlight };
+    return await withServerMicros(this.pids, async () => {
+      const { messagesPerSecond, p50Ms, p99Ms } = await produceMany(producer, load);
+      await producer.stop();
+      return { operations: messages, perSecond: messagesPerSecond, p50Ms, p99Ms };
+    });
+  }
+
+  processes(): Record<string, number> {
+    return Object.fromEntries(this.ports.map((port, at) => [port, this.pids[at]]));
+  }
+
+  async restart(port: number): Promise<void> {
+    const at = this.ports.indexOf(port);
+    const server = this.launch(at);
+    this.pids[at] = server.pid;
+    await server.line("stderr", /registered/);
+    await this.servers.cluster.allOk();
+  }
+
+  private get ports(): number[] {
+    return this.servers.addresses.map((address) => Number(address.split(":")[1]));
+  }
+
+  private launch(at: number) {
+    return this.servers.start(at + 1, "--join", this.bootstrap);
+  }
+}
+
+/** Runs `trilog bench kv` or `atm` at the leader of three nodes, which the first call starts. */
+function benchOf(harness: Harness, app: "kv" | "atm"): (inFlight: number) => Promise<Figures> {
+  let first: string | null = null;
+  return async (inFlight) => {
+    const node = first ??= startNodes(harness, app);
+    const leader = await eventually(`a leader of ${app}`, async () => {
+      const { stdout } = await harness.run([app, "--connect", node, "--json"], "status\n");
+      return JSON.parse(stdout).leaderAddress;
+    });
+    const counts = [
+      "--in-flight",
+      String(inFlight),
+      "--messages",
+      inFlight > 1 ? "150000" : "1500",
+    ];
+    return await figuresOf(harness, [app, "--connect", leader, ...counts]);
+  };
+}
+
+/** Gives the address of one of them. */
+function startNodes(harness: Harness, app: "kv" | "atm"): string {
+  const directory = harness.temporaryDirectory();
+  const addresses = [0, 1, 2].map(() => `127.0.0.1:${freePort()}`);
+  const peers = addresses.map((address, at) => `n${at}=${address}`).join(",");
+  for (const [at, address] of addresses.entries()) {
+    const place = ["--listen", address, "--data", join(directory, String(at))];
+    harness.start(
+      app,
+      "--id",
+      `n${at}`,
+      ...place,
+      "--peers",
+      peers,
+      ...app === "atm" ? ["--serve"] : [],
+    );
+  }
+  return addresses[0];
 }

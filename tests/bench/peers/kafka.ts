@@ -1,0 +1,79 @@
+/** Kafka: three nodes that are broker and controller each. It confirms before it syncs. */
+
+import { join } from "@std/path";
+import { freePort } from "../../e2e/harness.ts";
+import { classPath, gapsOfKills, hasJava, KAFKA_VERSION, KafkaClients } from "./kafka_clients.ts";
+import { listening, oneWidth, outputOf, type Peer } from "./peer.ts";
+
+/** Those of kafka-server-start.sh. */
+const MACHINE = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
+const CLUSTER_ID = "dHJpbG9nLWJlbmNoLXBlZQ";
+
+export const kafka: Peer = {
+  name: "Kafka",
+  confirms: "not synced",
+  version: () => hasJava() ? KAFKA_VERSION : null,
+
+  async start(harness) {
+    const directory = harness.temporaryDirectory();
+    const path = await classPath();
+    const [ports, controllers] = [0, 1].map(() => [0, 1, 2].map(freePort));
+    const files = ports.map((_, at) => writeSettings(directory, at, ports, controllers));
+    const format = ["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c"];
+    await Promise.all(
+      files.map((file) => outputOf("java", ["-XX:TieredStopAtLevel=1", ...path, ...format, file])),
+    );
+    const launch = (at: number) =>
+      harness.startCommand("java", ...MACHINE, ...path, "kafka.Kafka", files[at]).pid;
+    const pids = [0, 1, 2].map(launch);
+    await listening(ports);
+    const side = topicsAt(KafkaClients.of(harness), ports);
+    const brokers = {
+      ...side,
+      processes: () => Object.fromEntries(ports.map((port, at) => [port, pids[at]])),
+      restart(port: number) {
+        pids[ports.indexOf(port)] = launch(ports.indexOf(port));
+        return listening([port]);
+      },
+    };
+    // A kill and a new start take half a minute.
+    return { pids: () => pids, kafka: side, failover: () => gapsOfKills(harness, brokers, 1) };
+  },
+};
+
+function topicsAt(clients: KafkaClients, ports: readonly number[]) {
+  const bootstrap = ports.map((port) => `127.0.0.1:${port}`).join(",");
+  const change = (count: number, ...words: string[]) =>
+    clients.tool("TopicCommand", "--bootstrap-server", bootstrap, "--topic", `t${count}`, ...words);
+  const width = oneWidth(
+    (count) =>
+      change(count, "--create", "--partitions", String(count), "--replication-factor", "3"),
+    (count) => change(count, "--delete"),
+  );
+  return { bootstrap, topic: (count: number) => width(count).then(() => `t${count}`) };
+}
+
+function writeSettings(
+  directory: string,
+  at: number,
+  ports: readonly number[],
+  controllers: readonly number[],
+): string {
+  const path = join(directory, `${at}.properties`);
+  Deno.writeTextFileSync(
+    path,
+    `process.roles=broker,controller
+node.id=${at}
+controller.quorum.voters=${controllers.map((port, id) => `${id}@127.0.0.1:${port}`).join(",")}
+listeners=PLAINTEXT://127.0.0.1:${ports[at]},CONTROLLER://127.0.0.1:${controllers[at]}
+controller.listener.names=CONTROLLER
+log.dirs=${join(directory, String(at))}
+log.segment.delete.delay.ms=0
+auto.create.topics.enable=false
+min.insync.replicas=2
+offsets.topic.num.partitions=5
+group.initial.rebalance.delay.ms=0
+`,
+  );
+  return path;
+}

@@ -1,0 +1,81 @@
+/** What docs/ keeps of the measurements: every single figure, a table of medians, and a chart. */
+
+import { join } from "@std/path";
+import { markdownTable, writeReadmeTable } from "../../readme_table.ts";
+import { barChart } from "./chart.ts";
+import type { Peer } from "./peer.ts";
+import { median, PARTS, type Row, shown } from "./rows.ts";
+
+const DOCS = join(import.meta.dirname!, "../../../docs");
+const RESULTS = join(DOCS, "figures/peers.jsonl");
+
+export interface Result {
+  readonly row: string;
+  readonly round: number;
+  readonly system: string;
+  readonly version: string;
+  readonly value: number;
+}
+
+/** The median of each system that has the row. */
+function mediansOf(results: readonly Result[], { title }: Row): Map<string, number> {
+  const bySystem = Map.groupBy(results.filter(({ row }) => row === title), ({ system }) => system);
+  return new Map(
+    [...bySystem].map(([system, all]) => [system, median(all.map((one) => one.value))]),
+  );
+}
+
+/** How many times better ours is than the best of the others. */
+function ratioOf({ unit }: Row, medians: ReadonlyMap<string, number>, ours: string): string {
+  const others = [...medians].filter(([system]) => system !== ours).map(([, value]) => value);
+  const own = medians.get(ours);
+  if (own === undefined || others.length === 0) return "";
+  return (unit === "/s" ? own / Math.max(...others) : Math.min(...others) / own).toFixed(1);
+}
+
+function rowsIn(results: readonly Result[]): Row[] {
+  return PARTS.flatMap(({ loads }) => loads.flatMap(({ rows }) => rows))
+    .filter(({ title }) => results.some(({ row }) => row === title));
+}
+
+/** The first of `peers` is ours. */
+export function tableOf(results: readonly Result[], peers: readonly Peer[]): string {
+  const versions = new Map(results.map(({ system, version }) => [system, version]));
+  const present = peers.filter(({ name }) => versions.has(name));
+  const lines = rowsIn(results).map((row) => {
+    const medians = mediansOf(results, row);
+    const cells = present.map(({ name }) =>
+      medians.has(name) ? shown(medians.get(name)!, row.unit) : ""
+    );
+    return [row.title, ...cells, ratioOf(row, medians, peers[0].name)];
+  });
+  return markdownTable(
+    ["", ...present.map(({ name }) => `${name} ${versions.get(name)}`), "times the best other"],
+    [["a confirmed write is", ...present.map(({ confirms }) => confirms), ""], ...lines],
+  );
+}
+
+function chartOf(results: readonly Result[], peers: readonly Peer[]): string {
+  const groups = rowsIn(results).filter(({ isInChart }) => isInChart).map((row) => ({
+    title: `${row.title}${row.unit === "/s" ? "" : " (shorter is better)"}`,
+    bars: [...mediansOf(results, row)].map(([system, value]) => ({
+      label: `${system}, ${peers.find(({ name }) => name === system)!.confirms}`,
+      value,
+      text: shown(value, row.unit),
+      isOurs: system === peers[0].name,
+    })),
+  }));
+  return barChart("trilog and other systems", groups);
+}
+
+/** New results take the place of all earlier ones of their rows; other rows stay. */
+export async function keep(fresh: readonly Result[], peers: readonly Peer[]): Promise<void> {
+  const earlier = Deno.readTextFileSync(RESULTS).split("\n").filter((line) => line !== "")
+    .map((line): Result => JSON.parse(line))
+    .filter(({ row }) => !fresh.some((result) => result.row === row));
+  const all = [...earlier, ...fresh];
+  const results = rowsIn(all).flatMap(({ title }) => all.filter(({ row }) => row === title));
+  Deno.writeTextFileSync(RESULTS, results.map((result) => `${JSON.stringify(result)}\n`).join(""));
+  Deno.writeTextFileSync(join(DOCS, "figures/peers.svg"), chartOf(results, peers));
+  await writeReadmeTable("peers", tableOf(results, peers), join(DOCS, "figures.md"));
+}
