@@ -22,11 +22,11 @@ export function displayText(bytes: Uint8Array): string {
 }
 
 /** Longest text that is made from one of {@link codes}, and the largest part of a longer one. */
-const SHORT_TEXT_BYTES = 64;
+const SHORT_TEXT_BYTES = 256;
 const PART_BYTES = 4096;
 
 /** A list for each length, which is filled anew each time. */
-const codes = Array.from({ length: SHORT_TEXT_BYTES + 1 }, (_, length) => Array(length).fill(0));
+const codes = new Array<number[] | null>(SHORT_TEXT_BYTES + 1).fill(null);
 
 /**
  * The characters whose codes are the bytes from `start` up to `end`: text where all are ASCII. Made
@@ -35,7 +35,7 @@ const codes = Array.from({ length: SHORT_TEXT_BYTES + 1 }, (_, length) => Array(
 export function charactersOf(bytes: Uint8Array, start = 0, end: number = bytes.length): string {
   const length = end - start;
   if (length <= SHORT_TEXT_BYTES) {
-    const list = codes[length];
+    const list = codes[length] ??= Array.from({ length }, () => 0);
     for (let at = 0; at < length; at += 1) list[at] = bytes[start + at];
     return String.fromCharCode.apply(null, list);
   }

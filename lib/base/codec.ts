@@ -98,7 +98,7 @@ export function word<const W extends string>(...words: readonly W[]): Codec<W> {
 /** A value or null. */
 export function nullable<T>(codec: Codec<T>): Codec<T | null> {
   return {
-    encode: (value, ...reader) => value === null ? null : codec.encode(value, ...reader),
+    encode: (value, level, leftOut) => value === null ? null : codec.encode(value, level, leftOut),
     decode: (packed, thing, level) => packed === null ? null : codec.decode(packed, thing, level),
   };
 }
@@ -106,7 +106,7 @@ export function nullable<T>(codec: Codec<T>): Codec<T | null> {
 /** Values of one type, in order. */
 export function list<T>(codec: Codec<T>): Codec<readonly T[]> {
   return {
-    encode: (values, ...reader) => values.map((value) => codec.encode(value, ...reader)),
+    encode: (values, level, leftOut) => values.map((value) => codec.encode(value, level, leftOut)),
     decode(packed, thing, level) {
       if (!Array.isArray(packed)) throw malformed(thing, "not a list");
       return packed.map((item: Packable) => codec.decode(item, thing, level));
@@ -172,8 +172,11 @@ export function record<T extends object>(fields: Fields<T>): Codec<Readonly<T>> 
         if (!isAbsent(value, at)) leftOut(names[at]);
       }
       while (count > fixed && isAbsent(value, count - 1)) count -= 1;
-      const used = count === codecs.length ? codecs : codecs.slice(0, count);
-      return used.map((codec, at) => codec.encode(value[names[at]], level, leftOut));
+      const packed = new Array<Packable>(count);
+      for (let at = 0; at < count; at += 1) {
+        packed[at] = codecs[at].encode(value[names[at]], level, leftOut);
+      }
+      return packed;
     },
     decode(packed, thing, level = Infinity) {
       if (!Array.isArray(packed)) throw malformed(thing, "not a list of fields");

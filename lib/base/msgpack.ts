@@ -84,6 +84,9 @@ function malformed(state: string): TrilogError {
 /** ASCII strings up to this long are built from their codes, which is faster than a decoder. */
 const SHORT_STRING_BYTES = 64;
 
+/** A list that grows takes room for this many at once. */
+const FEW_ITEMS = 16;
+
 class Reader {
   at = 0;
 
@@ -157,11 +160,11 @@ class Reader {
     }
   }
 
-  /** Room for the elements is taken as they arrive, never by the count that is claimed. */
+  /** Room for many elements is taken as they arrive, never by the count that is claimed. */
   private array(count: number, depth: number): Packable {
     this.enter(count, depth);
-    const items: Packable[] = [];
-    for (let item = 0; item < count; item += 1) items.push(this.value(depth + 1));
+    const items = new Array<Packable>(count <= FEW_ITEMS ? count : 0);
+    for (let item = 0; item < count; item += 1) items[item] = this.value(depth + 1);
     return items;
   }
 

@@ -4,7 +4,7 @@
  * form, since a small string costs a fraction of a small buffer, which the runtime has to manage.
  */
 
-import { charactersOf } from "../../base/bytes.ts";
+import { charactersOf, newBytesBriefly } from "../../base/bytes.ts";
 
 /** Longest value that is kept as a string. */
 const SHORT_VALUE_BYTES = 1024;
@@ -19,10 +19,10 @@ export function keep(value: Uint8Array): Kept {
   return value.length > SHORT_VALUE_BYTES ? value.slice() : charactersOf(value);
 }
 
-/** The bytes of a key or value of the state. */
+/** The bytes of a key or value of the state, for callers that soon drop them. */
 export function bytesOf(kept: Kept): Uint8Array {
   if (typeof kept !== "string") return kept;
-  const bytes = new Uint8Array(kept.length);
+  const bytes = newBytesBriefly(kept.length);
   for (let at = 0; at < kept.length; at += 1) bytes[at] = kept.charCodeAt(at);
   return bytes;
 }

@@ -21,27 +21,31 @@ export class OrderedMap<V> {
   private chunks: Chunk<V>[] = [];
   private epoch = 0;
   private count = 0;
+  /** The key that was last looked for, and its place: a change mostly follows a look at its key. */
+  private sought: string | null = null;
+  private slot = 0;
+  private at = 0;
 
   get size(): number {
     return this.count;
   }
 
   get(key: string): V | undefined {
-    const chunk = this.chunks[this.chunkOf(key)];
-    if (chunk === undefined) return undefined;
-    const at = lowerBound(chunk.keys, key);
-    return chunk.keys[at] === key ? chunk.values[at] : undefined;
+    this.seek(key);
+    const chunk = this.chunks[this.slot];
+    return chunk?.keys[this.at] === key ? chunk.values[this.at] : undefined;
   }
 
   set(key: string, value: V): void {
-    const slot = this.chunkOf(key);
+    this.seek(key);
+    const { slot, at } = this;
+    this.sought = null;
     if (slot === this.chunks.length) {
       this.chunks.push({ epoch: this.epoch, keys: [key], values: [value] });
       this.count += 1;
       return;
     }
     const { keys, values } = this.own(slot);
-    const at = lowerBound(keys, key);
     if (keys[at] === key) {
       values[at] = value;
       return;
@@ -53,8 +57,9 @@ export class OrderedMap<V> {
   }
 
   delete(key: string): boolean {
-    const slot = this.chunkOf(key);
-    const at = slot === this.chunks.length ? -1 : lowerBound(this.chunks[slot].keys, key);
+    this.seek(key);
+    const { slot, at } = this;
+    this.sought = null;
     if (this.chunks[slot]?.keys[at] !== key) return false;
     const { keys, values } = this.own(slot);
     keys.splice(at, 1);
@@ -81,6 +86,13 @@ export class OrderedMap<V> {
   frozen(): Iterable<readonly [string, V]> {
     this.epoch += 1;
     return entriesOf([...this.chunks]);
+  }
+
+  private seek(key: string): void {
+    if (key === this.sought) return;
+    this.sought = key;
+    this.slot = this.chunkOf(key);
+    this.at = this.slot === this.chunks.length ? 0 : lowerBound(this.chunks[this.slot].keys, key);
   }
 
   /** Slot of the chunk that `key` is in, or belongs to: the last that begins at or before it. */

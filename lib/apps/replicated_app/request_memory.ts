@@ -13,6 +13,7 @@ import type { ErrorCode } from "../../base/errors.ts";
 import { type Packable, unpack } from "../../base/msgpack.ts";
 import { batched, type StateReader } from "../../consensus/multiraft/state_stream.ts";
 import { crc32c } from "../../queue/batch/crc32c.ts";
+import { hashOf, IdRing } from "./id_ring.ts";
 
 /** Requests remembered; the oldest in log order is forgotten first. */
 export const REQUEST_WINDOW = 65_536;
@@ -72,12 +73,10 @@ export function digestFrom(length: number, checksum: number): number {
 export type PackedRequest = readonly [id: string, digest: number, answer: Packable];
 
 export class RequestMemory {
-  /** Three lists with a place for each request, in log order from `oldest` on, around the end. */
-  private readonly ids: string[] = [];
+  private readonly ring = new IdRing(REQUEST_WINDOW);
+  /** By the places of the ring. */
   private readonly digests: number[] = [];
   private readonly answers: Packable[] = [];
-  private oldest = 0;
-  private readonly places = new Map<string, number>();
   private count = 0;
 
   /** Requests remembered so far, ever. */
@@ -97,34 +96,28 @@ export class RequestMemory {
     refuse: (code: ErrorCode) => Packable,
   ): Packable {
     const digest = digestOf(command);
-    const place = this.places.get(requestId);
-    if (place !== undefined) {
+    const hash = hashOf(requestId);
+    const place = this.ring.placeOf(requestId, hash);
+    if (place >= 0) {
       return this.digests[place] === digest ? this.answers[place] : refuse("invalid_argument");
     }
     if (ticketOf(requestId) + REQUEST_WINDOW < this.count) return refuse("session_expired");
     const answer = run();
-    this.remember(requestId, digest, answer);
+    this.remember(requestId, digest, answer, hash);
     return answer;
   }
 
-  private remember(requestId: string, digest: number, answer: Packable): void {
+  private remember(id: string, digest: number, answer: Packable, hash = hashOf(id)): void {
     this.count += 1;
-    let place = this.ids.length;
-    if (place === REQUEST_WINDOW) {
-      place = this.oldest;
-      this.places.delete(this.ids[place]);
-      this.oldest = (place + 1) % REQUEST_WINDOW;
-    }
-    this.ids[place] = requestId;
+    const place = this.ring.add(id, hash);
     this.digests[place] = digest;
     this.answers[place] = answer;
-    this.places.set(requestId, place);
   }
 
   /** The list of all that is remembered now, oldest first, as frames of a snapshot. */
   frames(): Iterable<Packable> {
-    const { oldest } = this;
-    const [ids, digests, answers] = [this.ids, this.digests, this.answers].map((all) =>
+    const { oldest } = this.ring;
+    const [ids, digests, answers] = [this.ring.ids, this.digests, this.answers].map((all) =>
       all.slice()
     ) as [string[], number[], Packable[]];
     const requests = function* (): Generator<PackedRequest, void, void> {

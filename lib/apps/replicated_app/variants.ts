@@ -19,21 +19,17 @@ export class Form<F extends Fields = Fields> {
 
   /** `since`: the level that it came with; before that it does not exist. */
   constructor(readonly number: number, readonly fields: F, readonly since: number = FIRST_LEVEL) {
-    this.record = record(fields) as unknown as Codec<FieldsOf<F>>;
+    this.record = this.tagged("", "");
   }
 
   encode(value: FieldsOf<F>): Packable {
-    return [this.number, ...this.record.encode(value) as readonly Packable[]];
+    return this.record.encode(value);
   }
 
-  /** Adds the fields of `packed` to `value`; false where they are not those of this form. */
-  decodeInto(value: Record<string, unknown>, packed: readonly Packable[], level?: number): boolean {
-    try {
-      Object.assign(value, this.record.decode(packed.slice(1), "", level));
-    } catch {
-      return false;
-    }
-    return true;
+  /** The number is a field like the others, which decodes as `name` under `tag`: nothing is copied. */
+  tagged(tag: string, name: string): Codec<FieldsOf<F>> {
+    const first: Codec<string> = { encode: () => this.number, decode: () => name };
+    return record({ [tag]: first, ...this.fields }) as unknown as Codec<FieldsOf<F>>;
   }
 }
 
@@ -50,12 +46,12 @@ export type Variant<V> = V extends Variants<infer Tag, infer T> ? UnionOf<Tag, T
 const MOST_VALUES = 16;
 
 export class Variants<Tag extends string, T extends Forms> {
-  private readonly byNumber = new Map<Packable, readonly [name: string, form: Form]>();
+  private readonly byNumber = new Map<Packable, { since: number; codec: Codec<object> }>();
 
   /** `tag` is the property that names the variant. */
   constructor(private readonly tag: Tag, private readonly forms: T) {
     for (const [name, form] of Object.entries(forms as unknown as Record<string, Form>)) {
-      this.byNumber.set(form.number, [name, form]);
+      this.byNumber.set(form.number, { since: form.since, codec: form.tagged(tag, name) });
     }
   }
 
@@ -65,11 +61,13 @@ export class Variants<Tag extends string, T extends Forms> {
 
   /** Null where it is none of these at `level`; whether its fields make sense is not judged. */
   decode(packed: Packable, level: number = Infinity): UnionOf<Tag, T> | null {
-    const named = Array.isArray(packed) ? this.byNumber.get(packed[0]) : undefined;
-    if (named === undefined || named[1].since > level) return null;
-    const value = { [this.tag]: named[0] };
-    const isRight = named[1].decodeInto(value, packed as Packable[], level);
-    return isRight ? value as UnionOf<Tag, T> : null;
+    const form = Array.isArray(packed) ? this.byNumber.get(packed[0]) : undefined;
+    if (form === undefined || form.since > level) return null;
+    try {
+      return form.codec.decode(packed, "", level) as UnionOf<Tag, T>;
+    } catch {
+      return null;
+    }
   }
 
   /** The bytes of a value, for callers that soon drop them. */

@@ -6,6 +6,9 @@
 const SLICES = 16;
 const POLYNOMIAL = 0x82f63b78;
 
+/** To make a view takes longer than it saves on so few bytes. */
+const SHORT_BYTES = 256;
+
 /** Sixteen tables of 256: table k advances a byte that is followed by k further bytes. */
 const table = buildTable();
 
@@ -25,6 +28,7 @@ function buildTable(): Int32Array {
 
 /** CRC-32C of `bytes` from `from` up to `to`, as a number in [0, 2^32). */
 export function crc32c(bytes: Uint8Array, from = 0, to: number = bytes.length): number {
+  if (to - from <= SHORT_BYTES) return crcOfShort(bytes, from, to);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const t = table;
   const stepsEnd = from + ((to - from) & ~(SLICES - 1));
@@ -43,6 +47,18 @@ export function crc32c(bytes: Uint8Array, from = 0, to: number = bytes.length): 
       t[1280 + ((c >>> 16) & 0xff)] ^ t[1024 + (c >>> 24)] ^
       t[768 + (d & 0xff)] ^ t[512 + ((d >>> 8) & 0xff)] ^
       t[256 + ((d >>> 16) & 0xff)] ^ t[d >>> 24];
+  }
+  for (; at < to; at += 1) crc = (crc >>> 8) ^ t[(crc ^ bytes[at]) & 0xff];
+  return ~crc >>> 0;
+}
+
+function crcOfShort(bytes: Uint8Array, from: number, to: number): number {
+  const t = table;
+  let crc = -1;
+  let at = from;
+  for (; at + 4 <= to; at += 4) {
+    crc = t[768 + ((crc ^ bytes[at]) & 0xff)] ^ t[512 + (((crc >>> 8) ^ bytes[at + 1]) & 0xff)] ^
+      t[256 + (((crc >>> 16) ^ bytes[at + 2]) & 0xff)] ^ t[(crc >>> 24) ^ bytes[at + 3]];
   }
   for (; at < to; at += 1) crc = (crc >>> 8) ^ t[(crc ^ bytes[at]) & 0xff];
   return ~crc >>> 0;

@@ -133,7 +133,7 @@ for (const compression of ["none", "gzip"] as const satisfies readonly Compressi
 Deno.test("checksum and key hash agree with kafkajs on random bytes", () => {
   const random = new Prng(8);
   for (let run = 0; run < 300; run += 1) {
-    const bytes = randomBytes(random, random.below(120));
+    const bytes = randomBytes(random, random.below(600));
     assertEquals(crc32c(bytes), kafkaCrc32c(Buffer.from(bytes)));
     assertEquals(murmur2(bytes), kafkaMurmur2(Buffer.from(bytes)));
   }

@@ -50,7 +50,8 @@ export const transfer = change({
     bank.move(source, "transfer_out", cents, context, target.number);
     bank.move(target, "transfer_in", cents, context, source.number);
     const [fromCents, toCents] = [source.balanceCents, target.balanceCents];
-    return transferred.encode({ from, to, fromCents, toCents });
+    // The answer is remembered: with the accounts' own names it keeps no copies of them alive.
+    return transferred.encode({ from: source.name, to: target.name, fromCents, toCents });
   },
   answer: transferred,
 });
