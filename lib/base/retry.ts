@@ -42,18 +42,21 @@ export class Retry {
   /**
    * Makes one attempt after the other. `pauseMs` gives the time before the next one; null: the
    * error is final; `Infinity`: there is to be no other attempt, as at the deadline. With
-   * `shortestMs` 0 there is always a first attempt.
+   * `shortestMs` 0 there is always a first attempt. `made`: the first attempt, where the caller has
+   * made it already.
    */
   async run<T>(
     attempt: (leftMs: number) => Promise<T>,
     pauseMs: (error: TrilogError) => number | null,
+    made?: Promise<T>,
   ): Promise<Ending<T>> {
     let { leftMs } = this;
-    if (this.shortestMs > 0 && leftMs < this.shortestMs) return { kind: "expired", error: null };
-    for (;; leftMs = this.leftMs) {
+    const isLate = this.shortestMs > 0 && leftMs < this.shortestMs;
+    if (isLate && made === undefined) return { kind: "expired", error: null };
+    for (;; leftMs = this.leftMs, made = undefined) {
       let error: TrilogError;
       try {
-        return { kind: "answered", answer: await attempt(leftMs) };
+        return { kind: "answered", answer: await (made ?? attempt(leftMs)) };
       } catch (thrown) {
         error = toTrilogError(thrown);
       }

@@ -7,7 +7,8 @@
 import type { Clock } from "../../base/clock.ts";
 import type { ErrorCode } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { Attempts } from "../../consensus/node/attempts.ts";
+import type { Packable } from "../../base/msgpack.ts";
+import { Attempts, firstAttemptMs } from "../../consensus/node/attempts.ts";
 import type { Backend } from "../../consensus/node/backends.ts";
 import type { AnswerOf, AnyApplication, QuestionOf, RequestOf } from "./application.ts";
 import { askNode, type CommonAnswer, type CommonRequest } from "./common.ts";
@@ -35,6 +36,12 @@ export type Outcome<App extends AnyApplication> = Failed | {
 type AnyRequest = any;
 type AnyAnswer = AnyRequest;
 
+/** The first attempt at a request. `requestId`: null for a question. */
+interface Made {
+  readonly requestId: string | null;
+  readonly answer: Promise<Packable>;
+}
+
 export class AppClient<App extends AnyApplication, B extends Backend = Backend> {
   protected readonly backend: B;
   private readonly unique: UniqueTexts;
@@ -47,9 +54,43 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
     this.unique = new UniqueTexts(options.unique);
   }
 
-  /** Carries out a request; never rejects. */
-  async run(request: RequestOf<App> | CommonRequest): Promise<Outcome<App>> {
-    const attempts = this.newAttempts();
+  /**
+   * Carries out a request; never rejects. Nearly every one is answered at its first attempt: so what
+   * repeats it, which costs more than the attempt, is only made when that has failed.
+   */
+  run(request: RequestOf<App> | CommonRequest): Promise<Outcome<App>> {
+    const startMs = this.options.clock.monotonicMs();
+    const made = this.firstAttempt(request);
+    const goOn = () => this.runWith(this.newAttempts(startMs), request, made);
+    if (made === undefined) return goOn();
+    return made.answer.then((packed) => {
+      const answer: AnyAnswer = this.language.application.decodeAnswer(packed);
+      return isForgotten(answer) ? goOn() : this.answered(request, answer);
+    }, goOn);
+  }
+
+  /** Undefined where the request is more than one call, or has no time for one. */
+  private firstAttempt(request: AnyRequest): Made | undefined {
+    const { backend, language: { application } } = this;
+    const command = application.options.commands[request.op];
+    const timeoutMs = firstAttemptMs(this.timeoutMs);
+    if (timeoutMs === null) return undefined;
+    if (command?.kind === "question" && command.page === undefined) {
+      const answer = backend.query(application.questions.pack(request), false, timeoutMs);
+      return { requestId: null, answer };
+    }
+    if (command?.kind !== "change") return undefined;
+    const requestId: string | null = request.requestId ?? this.knownRequestId();
+    if (requestId === null) return undefined;
+    const bytes = application.changes.pack({ ...request, requestId });
+    return { requestId, answer: backend.command(bytes, timeoutMs) };
+  }
+
+  private async runWith(
+    attempts: Attempts,
+    request: RequestOf<App> | CommonRequest,
+    made?: Made,
+  ): Promise<Outcome<App>> {
     switch (request.op) {
       case "help":
         return { ok: true, request, answer: { kind: "help", commands: this.language.help() } };
@@ -64,17 +105,20 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
       }
     }
     const command = this.language.application.options.commands[request.op];
-    if (command.kind === "change") return await this.change(request, attempts);
+    if (command.kind === "change") return await this.change(request, attempts, made);
     const answer = command.page === undefined
-      ? await this.ask(request as AnyRequest, attempts)
+      ? await this.ask(request as AnyRequest, attempts, false, made)
       : await this.askPages(request, attempts);
     return answer === null ? this.notDone(request, attempts) : this.answered(request, answer);
   }
 
+  private get timeoutMs(): number {
+    return this.options.timeoutMs ?? limits.answerMs;
+  }
+
   /** The attempts of one request. */
-  protected newAttempts(): Attempts {
-    const { clock, timeoutMs = limits.answerMs } = this.options;
-    return new Attempts(clock, clock.monotonicMs() + timeoutMs);
+  protected newAttempts(startMs: number = this.options.clock.monotonicMs()): Attempts {
+    return new Attempts(this.options.clock, startMs + this.timeoutMs);
   }
 
   /** The answer, or null: see the attempts' error. `stale`: any replica's, as it is. */
@@ -82,10 +126,12 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
     question: QuestionOf<App>,
     attempts: Attempts,
     stale: boolean = false,
+    made?: Made,
   ): Promise<AnswerOf<App> | null> {
     const { application } = this.language;
     const bytes = application.questions.pack(question);
-    const packed = await attempts.run((timeoutMs) => this.backend.query(bytes, stale, timeoutMs));
+    const attempt = (timeoutMs: number) => this.backend.query(bytes, stale, timeoutMs);
+    const packed = await attempts.run(attempt, made?.answer);
     return packed === null ? null : application.decodeAnswer(packed) as AnyAnswer;
   }
 
@@ -103,19 +149,25 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
     }
   }
 
-  private async change(request: AnyRequest, attempts: Attempts): Promise<Outcome<App>> {
+  private async change(
+    request: AnyRequest,
+    attempts: Attempts,
+    made?: Made,
+  ): Promise<Outcome<App>> {
     const { application } = this.language;
     // Under an id of the user's own an earlier call may have had the effect that this one had not.
     const given: string | null = request.requestId;
     // A replica that lags behind counts too few requests: then the application itself is asked.
     for (const fresh of [false, true]) {
-      const requestId = given ?? await this.newRequestId(attempts, fresh);
+      const first = fresh ? undefined : made;
+      const requestId = first?.requestId ?? given ?? await this.newRequestId(attempts, fresh);
       if (requestId === null) break;
       const bytes = application.changes.pack({ ...request, requestId });
-      const packed = await attempts.run((timeoutMs) => this.backend.command(bytes, timeoutMs));
+      const attempt = (timeoutMs: number) => this.backend.command(bytes, timeoutMs);
+      const packed = await attempts.run(attempt, first?.answer);
       const certain = attempts.certain && given === null;
       const answer: AnyAnswer = packed === null ? null : application.decodeAnswer(packed);
-      const forgotten = answer?.code === "session_expired";
+      const forgotten = isForgotten(answer);
       if (answer !== null && !forgotten) return this.answered(request, answer);
       if (!certain) {
         const { name } = application.options;
@@ -132,13 +184,19 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
    * the nearest replica is asked; a `fresh` count is that of the application itself.
    */
   private async newRequestId(attempts: Attempts, fresh: boolean): Promise<string | null> {
-    const { requests } = this.backend;
-    if (requests !== null && !fresh) return ticketedRequestId(requests, this.unique.next());
+    const known = fresh ? null : this.knownRequestId();
+    if (known !== null) return known;
     const question: AnyRequest = { op: "requests" };
     const answer: AnyAnswer = await this.ask(question, attempts, !fresh);
     if (answer === null) return null;
     attempts.forgetDoubt();
     return ticketedRequestId(answer.requests ?? 0, this.unique.next());
+  }
+
+  /** A new id with the count of the last answer; null before the first. */
+  private knownRequestId(): string | null {
+    const { requests } = this.backend;
+    return requests === null ? null : ticketedRequestId(requests, this.unique.next());
   }
 
   protected answered(request: AnyRequest, answer: AnyAnswer): Outcome<App> {
@@ -174,4 +232,8 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
   private textOf(request: AnyRequest): string {
     return this.language.commands[request.op].text(request);
   }
+}
+
+function isForgotten(answer: AnyAnswer): boolean {
+  return answer?.code === "session_expired";
 }

@@ -18,6 +18,11 @@ export const SHORTEST_CALL_MS = SHORTEST_ATTEMPT_MS + GRACE_MS;
 const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 200;
 
+/** The time for the first attempt at a request that has so long in all; null: too little. */
+export function firstAttemptMs(timeoutMs: number): number | null {
+  return timeoutMs < SHORTEST_ATTEMPT_MS ? null : timeoutMs - GRACE_MS;
+}
+
 export class Attempts {
   /** The last attempt's failure; null: none was made. */
   error: TrilogError | null = null;
@@ -34,8 +39,11 @@ export class Attempts {
     return !this.retry.mayHaveHappened;
   }
 
-  /** The first answer, or null. `attempt` must settle within the time that it is given. */
-  async run<T>(attempt: (timeoutMs: number) => Promise<T>): Promise<T | null> {
+  /**
+   * The first answer, or null. `attempt` must settle within the time that it is given. `made`: the
+   * first attempt, where it was made already; see {@link firstAttemptMs}.
+   */
+  async run<T>(attempt: (timeoutMs: number) => Promise<T>, made?: Promise<T>): Promise<T | null> {
     const ending = await this.retry.run(
       (leftMs) => attempt(leftMs - GRACE_MS),
       (error) => {
@@ -44,6 +52,7 @@ export class Attempts {
         this.pauseMs = Math.min(pauseMs * 2, LONGEST_PAUSE_MS);
         return pauseMs;
       },
+      made,
     );
     if (ending.kind === "answered") return ending.answer;
     this.error = ending.error ?? this.error;

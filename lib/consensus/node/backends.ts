@@ -12,7 +12,7 @@ import type { Caller } from "../net/rpc_client.ts";
 import type { GroupService } from "./group_service.ts";
 import type { MemberService } from "./member_service.ts";
 import * as protocol from "./protocol.ts";
-import { answerOf, type Outcome, TurnBatches } from "./turn_batches.ts";
+import { type Outcome, TurnBatches } from "./turn_batches.ts";
 
 /**
  * One way to a replicated machine. All calls reject with `TrilogError`s, whose `outcomeUnknown`
@@ -125,13 +125,13 @@ export class RemoteBackend implements Backend {
     return this.seen;
   }
 
-  async command(command: Uint8Array, timeoutMs: number): Promise<Packable> {
-    return answerOf(await this.commands.add([command], this.clock.monotonicMs() + timeoutMs));
+  command(command: Uint8Array, timeoutMs: number): Promise<Packable> {
+    return this.commands.addOne(command, this.clock.monotonicMs() + timeoutMs);
   }
 
-  async query(question: Uint8Array, stale: boolean, timeoutMs: number): Promise<Packable> {
+  query(question: Uint8Array, stale: boolean, timeoutMs: number): Promise<Packable> {
     const batches = stale ? this.staleQuestions : this.questions;
-    return answerOf(await batches.add([question], this.clock.monotonicMs() + timeoutMs));
+    return batches.addOne(question, this.clock.monotonicMs() + timeoutMs);
   }
 
   async status(timeoutMs: number): Promise<protocol.NodeStatus> {

@@ -13,15 +13,15 @@ export type Outcome = Packable | TrilogError;
 /** Sends one batch until `endMs`, in monotonic milliseconds; a rejection is that of each content. */
 type Run = (contents: readonly Uint8Array[], endMs: number) => Promise<readonly Outcome[]>;
 
-/** What was added in one call, as far as it lies in one batch. */
-interface Parcel {
-  readonly contents: readonly Uint8Array[];
-  settle(outcomes: readonly Outcome[]): void;
-}
+/** One call that added contents, as far as they lie in one batch. */
+type Caller =
+  | { readonly count: number; settle(outcomes: readonly Outcome[]): void }
+  | PromiseWithResolvers<Packable>;
 
 interface Batch {
-  readonly parcels: Parcel[];
-  count: number;
+  readonly contents: Uint8Array[];
+  /** In the order of their contents. */
+  readonly callers: Caller[];
   bytes: number;
   /** When the first of its contents must be answered. */
   endMs: number;
@@ -62,44 +62,46 @@ export class TurnBatches {
     return Promise.all(parts).then((all) => all.flat());
   }
 
+  /** The answer to a single content; rejects with its error. */
+  addOne(content: Uint8Array, endMs: number): Promise<Packable> {
+    const batch = this.batchFor(content, endMs);
+    const caller = Promise.withResolvers<Packable>();
+    put(batch, content);
+    batch.callers.push(caller);
+    return caller.promise;
+  }
+
   /** Puts contents from `start` on into the open batch, as many as it has room for. */
   private take(
     contents: readonly Uint8Array[],
     start: number,
     endMs: number,
   ): { end: number; outcomes: Promise<readonly Outcome[]> } {
-    let batch = this.batchFor(endMs);
-    if (!this.hasRoom(batch, contents[start])) {
-      this.full.push(batch);
-      this.open.delete(stretchOf(endMs));
-      batch = this.batchFor(endMs);
-    }
+    const batch = this.batchFor(contents[start], endMs);
     let end = start;
-    while (end < contents.length && this.hasRoom(batch, contents[end])) {
-      batch.bytes += contents[end].length;
-      batch.count += 1;
-      end += 1;
-    }
-    batch.endMs = Math.min(batch.endMs, endMs);
-    const whole = start === 0 && end === contents.length;
+    while (end < contents.length && this.hasRoom(batch, contents[end])) put(batch, contents[end++]);
     const outcomes = new Promise<readonly Outcome[]>((settle) => {
-      batch.parcels.push({ contents: whole ? contents : contents.slice(start, end), settle });
+      batch.callers.push({ count: end - start, settle });
     });
     return { end, outcomes };
   }
 
-  private hasRoom({ count, bytes }: Batch, content: Uint8Array): boolean {
-    return count === 0 ||
-      (count < this.limits.count && bytes + content.length <= this.limits.bytes);
+  private hasRoom({ contents: { length }, bytes }: Batch, content: Uint8Array): boolean {
+    return length === 0 ||
+      (length < this.limits.count && bytes + content.length <= this.limits.bytes);
   }
 
-  private batchFor(endMs: number): Batch {
-    const stretch = stretchOf(endMs);
+  /** An open batch that has room for `content`, and ends no later than it. */
+  private batchFor(content: Uint8Array, endMs: number): Batch {
+    const stretch = Math.floor(endMs / DEADLINE_STRETCH_MS);
     let batch = this.open.get(stretch);
-    if (batch === undefined) {
-      batch = { parcels: [], count: 0, bytes: 0, endMs: Infinity };
+    if (batch === undefined || !this.hasRoom(batch, content)) {
+      if (batch !== undefined) this.full.push(batch);
+      batch = { contents: [], callers: [], bytes: 0, endMs };
+      this.open.delete(stretch);
       this.open.set(stretch, batch);
     }
+    batch.endMs = Math.min(batch.endMs, endMs);
     if (!this.scheduled) {
       this.scheduled = true;
       this.clock.nextTurn(() => this.flush());
@@ -115,26 +117,29 @@ export class TurnBatches {
     for (const batch of batches) void this.send(batch);
   }
 
-  private async send({ parcels, endMs }: Batch): Promise<void> {
-    const [{ contents }] = parcels;
-    const all = parcels.length === 1 ? contents : parcels.flatMap(({ contents }) => contents);
+  private async send({ contents, callers, endMs }: Batch): Promise<void> {
     let outcomes: readonly Outcome[];
     try {
-      outcomes = await this.run(all, endMs);
+      outcomes = await this.run(contents, endMs);
     } catch (thrown) {
       const error = toTrilogError(thrown);
-      outcomes = all.map(() => error);
+      outcomes = contents.map(() => error);
     }
-    if (parcels.length === 1) return parcels[0].settle(outcomes);
     let at = 0;
-    for (const { contents, settle } of parcels) {
-      settle(outcomes.slice(at, at += contents.length));
+    for (const caller of callers) {
+      if ("count" in caller) caller.settle(outcomes.slice(at, at += caller.count));
+      else {
+        const outcome = outcomes[at++];
+        if (outcome instanceof TrilogError) caller.reject(outcome);
+        else caller.resolve(outcome);
+      }
     }
   }
 }
 
-function stretchOf(endMs: number): number {
-  return Math.floor(endMs / DEADLINE_STRETCH_MS);
+function put(batch: Batch, content: Uint8Array): void {
+  batch.contents.push(content);
+  batch.bytes += content.length;
 }
 
 /** The answer of a single content; throws its error. */

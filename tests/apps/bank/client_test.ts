@@ -359,6 +359,46 @@ Deno.test("an id refused as forgotten after a try of unknown outcome stays outco
   assertEquals(codeOf(await atm.clock.settle(pending)), "outcome_unknown");
 });
 
+Deno.test("a client that has had an answer meets failures exactly as a new one", async () => {
+  const fates: Fate[] = [
+    "ok",
+    "hangs before",
+    "hangs after",
+    { before: "not_leader" },
+    { before: "unavailable", slow: true },
+    { before: "unauthorized" },
+    { after: "connection_closed" },
+  ];
+  const outcomeOf = async (isNew: boolean, some: Fate[]) => {
+    const atm = new Atm(some);
+    if (!isNew) atm.line.requests = 0;
+    const code = codeOf(await atm.type("deposit alice 1"));
+    const { commands, bank } = atm.line;
+    return { code, commands, moved: bank.machine.totals().total };
+  };
+  for (const first of fates) {
+    for (const second of fates) {
+      const outcome = await outcomeOf(false, [first, second]);
+      assertEquals(
+        outcome,
+        await outcomeOf(true, [first, second]),
+        JSON.stringify([first, second]),
+      );
+    }
+  }
+});
+
+Deno.test("an id with an old count from the last answer is replaced by a new one", async () => {
+  const atm = new Atm();
+  for (let at = 0; at <= REQUEST_WINDOW; at += 1) {
+    const deposit = { op: "deposit", requestId: `r${at}`, account: "bob", cents: 1 } as const;
+    atm.line.bank.applyBytes(bankApp.encodeCommand(deposit));
+  }
+  atm.line.requests = 0;
+  assertEquals(codeOf(await atm.type("deposit alice 1")), "ok");
+  assertEquals(atm.line.commands, ["t0.u1-1", `t${REQUEST_WINDOW + 1}.u1-2`]);
+});
+
 Deno.test("every command gets an id of its own that carries the count of requests so far", async () => {
   const atm = new Atm();
   await atm.type("deposit alice 1");

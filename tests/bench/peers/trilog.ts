@@ -41,7 +41,7 @@ class Queue implements Mortal {
       await this.servers.cluster.createTopic(`t${count}`, count);
       await this.servers.cluster.allOk();
     },
-    (count) => this.servers.cluster.done(["topic", "delete", `t${count}`, "--yes"]),
+    (count) => this.servers.cluster.done(["topic", "delete", `t${count}`]),
   );
 
   constructor(harness: Harness) {

@@ -36,6 +36,15 @@ Deno.test("what a turn brings is one batch, and every caller gets its own outcom
   assertEquals(runs.length, 2, "the next turn makes the next batch");
 });
 
+Deno.test("single contents share a batch with others, and get their answer or their error", async () => {
+  const { clock, runs, turn, add, contentOf } = batches();
+  const one = (first: number) =>
+    turn.addOne(contentOf(first), 5_000).then((answer) => [answer], (error) => [error]);
+  const outcomes = await clock.settle(Promise.all([one(1), add(5_000, 2, 3), one(BAD), one(5)]));
+  assertEquals(outcomes.map(resultsOf), [[1], [2, 3], ["overloaded"], [5]]);
+  assertEquals(runs.map(({ contents }) => contents), [[1, 2, 3, BAD], [5]]);
+});
+
 Deno.test("a batch that fails as a whole is the error of each content", async () => {
   const { clock, add } = batches();
   const outcomes = await clock.settle(Promise.all([add(5_000, 1), add(5_000, BAD + 1)]));
