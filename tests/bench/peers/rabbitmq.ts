@@ -3,22 +3,31 @@
 import { existsSync } from "@std/fs";
 import { dirname, join } from "@std/path";
 import { freePort, type Harness } from "../../e2e/harness.ts";
-import { findProgram } from "../../programs.ts";
 import { GoClient, hasGo } from "./go_client.ts";
-import { listening, outputOf, type Peer, versionOf } from "./peer.ts";
+import { listening, outputOf, type Peer } from "./peer.ts";
 
 /** Debian's programs on the PATH change the user; these are what they run. */
 const DEBIAN = "/usr/lib/rabbitmq/bin/rabbitmqctl";
 const ON_LOOPBACK = "-kernel inet_dist_use_interface {127,0,0,1}";
 
+/** Only looked for: every run of it leaves an `epmd` behind, unless there is one. */
 function findControl(): string | null {
-  return existsSync(DEBIAN) ? DEBIAN : findProgram("rabbitmqctl", ["rabbitmqctl"], ["version"]);
+  const onPath = (Deno.env.get("PATH") ?? "").split(":").map((path) => join(path, "rabbitmqctl"));
+  return [DEBIAN, ...onPath].find((path) => existsSync(path)) ?? null;
+}
+
+function version(): string | null {
+  const control = findControl();
+  if (control === null) console.log("not installed: rabbitmqctl");
+  if (control === null || !hasGo()) return null;
+  const plugins = [...Deno.readDirSync(join(Deno.realPathSync(control), "../../plugins"))];
+  return /\brabbit-([\d.]*\d)/.exec(plugins.map(({ name }) => name).join(" "))?.[1] ?? "unknown";
 }
 
 export const rabbitmq: Peer = {
   name: "RabbitMQ",
   confirms: "synced",
-  version: () => hasGo() ? versionOf(findControl(), "version") : null,
+  version,
 
   async start(harness) {
     const home = harness.temporaryDirectory();

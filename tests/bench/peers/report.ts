@@ -29,7 +29,7 @@ function mediansOf(results: readonly Result[], { title }: Row): Map<string, numb
 function ratioOf({ unit }: Row, medians: ReadonlyMap<string, number>, ours: string): string {
   const others = [...medians].filter(([system]) => system !== ours).map(([, value]) => value);
   const own = medians.get(ours);
-  if (own === undefined || others.length === 0) return "";
+  if (own === undefined || others.length === 0 || unit === "") return "";
   return (unit === "/s" ? own / Math.max(...others) : Math.min(...others) / own).toFixed(1);
 }
 

@@ -5,8 +5,8 @@ import { memoryMiB, processorMicros } from "../processor_time.ts";
 import { hasJava, hasKcat, type KafkaClients } from "./kafka_clients.ts";
 import type { Figures, Nodes } from "./peer.ts";
 
-/** Only of rates more is better. */
-export type Unit = "/s" | " ms" | " us" | " %" | " MiB";
+/** Only of rates more is better; a count is not compared. */
+export type Unit = "/s" | " ms" | " us" | " %" | " MiB" | "";
 
 export interface Row {
   readonly title: string;
@@ -136,12 +136,14 @@ const failover: Load = {
   rows: [
     { title: "leader killed (-9): gap, median", field: "median", unit: " ms", isInChart: true },
     { title: "leader killed (-9): gap, worst", field: "worst", unit: " ms" },
+    { title: "leader killed (-9): times", field: "kills", unit: "" },
   ],
   warmUps: null,
   async run(nodes, { kills }) {
     const gaps = await nodes.failover?.(kills) ?? [];
     if (gaps.length === 0) return null;
-    return { median: median(gaps), ...gaps.length > 1 ? { worst: Math.max(...gaps) } : {} };
+    const worst = gaps.length > 1 ? { worst: Math.max(...gaps) } : {};
+    return { median: median(gaps), kills: gaps.length, ...worst };
   },
 };
 
@@ -180,6 +182,6 @@ export function median(values: readonly number[]): number {
 
 /** A figure as people read it. */
 export function shown(value: number, unit: Unit): string {
-  const digits = value < 10 ? value.toFixed(unit === " ms" ? 2 : 1) : null;
+  const digits = value < 10 && unit !== "" ? value.toFixed(unit === " ms" ? 2 : 1) : null;
   return `${digits ?? Math.round(value).toLocaleString("en")}${unit}`;
 }
