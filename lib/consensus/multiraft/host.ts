@@ -376,8 +376,10 @@ export class Host implements PeerHandler {
     if (this.turnScheduled || this.stopped) return;
     this.turnScheduled = true;
     this.options.clock.nextTurn(() => {
-      this.turnScheduled = false;
+      // What comes up within the turn is part of it: only what it leaves needs another.
       this.guarded(() => this.turn());
+      this.turnScheduled = false;
+      if (this.dirty.size > 0 || this.unsynced.size > 0) this.scheduleTurn();
     });
   }
 
@@ -394,8 +396,7 @@ export class Host implements PeerHandler {
         this.dirty.delete(replica);
         this.process(replica);
         if (clock.monotonicMs() < endMs || this.dirty.size === 0) continue;
-        this.startSyncs(isAlone);
-        return this.scheduleTurn();
+        return this.startSyncs(isAlone);
       }
       if (this.dirty.size === 0) this.startSyncs(isAlone);
     } while (this.dirty.size > 0);

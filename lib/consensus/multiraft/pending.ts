@@ -95,7 +95,8 @@ export class PendingRequests {
     if (proposal === undefined) return;
     this.asked.delete(outcome.requestId);
     if (proposal.logged !== undefined) return proposal.logged(outcome.id);
-    this.inLog.set(outcome.id.index, { ...proposal, id: outcome.id });
+    const { resolve, reject } = proposal;
+    this.inLog.set(outcome.id.index, { resolve, reject, id: outcome.id });
   }
 
   readable(outcome: Readable, applied: Index): void {

@@ -90,6 +90,8 @@ export class Replica {
   private lostMs: number;
   private readonly fetches: LogFetches;
   private retryTimer: Timer | null = null;
+  /** The core is asked for its output again in any case: an input needs no other turn. */
+  private isProcessing = false;
   private closed = false;
 
   constructor(private readonly context: ReplicaContext<Replica>, options: ReplicaOptions) {
@@ -295,7 +297,7 @@ export class Replica {
       else if (this.lostMs < this.context.lateness.lostMs || isVote(input)) this.tick(true, nowMs);
       this.feed(input, nowMs);
     }
-    this.context.markDirty(this);
+    if (!this.isProcessing) this.context.markDirty(this);
   }
 
   /** A core learns of time in which this process did not run before it judges anything. */
@@ -321,9 +323,14 @@ export class Replica {
     if (this.closed) return;
     this.fetches.retry();
     if (this.diskFull && this.retryTimer === null) this.retryWrites();
-    for (let ready = this.raft.takeReady(); ready !== null; ready = this.raft.takeReady()) {
-      this.carryOut(ready);
-      if (this.closed) return;
+    this.isProcessing = true;
+    try {
+      for (let ready = this.raft.takeReady(); ready !== null; ready = this.raft.takeReady()) {
+        this.carryOut(ready);
+        if (this.closed) return;
+      }
+    } finally {
+      this.isProcessing = false;
     }
     this.leadership.notice();
     this.noticeMembership();

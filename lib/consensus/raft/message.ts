@@ -92,22 +92,22 @@ export function messageToWire(message: Message): Packable {
 export function messageFromWire(from: ReplicaId, to: ReplicaId, wire: Packable): Message {
   const fields = new Fields(wire);
   const kind = fields.whole();
-  const envelope = { from, to, term: fields.whole() };
-  const message = readBody(kind, envelope, fields);
+  const message = readBody(kind, { from, to, term: fields.whole() }, fields);
   fields.end();
   return message;
 }
 
+/** Every field is named: to spread an object takes longer than all the rest. */
 function readBody(
   kind: number,
-  envelope: { from: ReplicaId; to: ReplicaId; term: number },
+  { from, to, term }: { from: ReplicaId; to: ReplicaId; term: number },
   fields: Fields,
 ): Message {
   switch (kind) {
     case Kind.voteRequest: {
       const preVote = fields.flag();
       const last = fields.logId();
-      return { kind: "vote_request", ...envelope, preVote, last, transfer: fields.flag() };
+      return { kind: "vote_request", from, to, term, preVote, last, transfer: fields.flag() };
     }
     case Kind.voteResponse: {
       const preVote = fields.flag();
@@ -116,7 +116,9 @@ function readBody(
       const remainingLeaseMs = fields.whole();
       return {
         kind: "vote_response",
-        ...envelope,
+        from,
+        to,
+        term,
         preVote,
         requestTerm,
         granted,
@@ -125,53 +127,53 @@ function readBody(
     }
     case Kind.appendRequest: {
       const prev = fields.logId();
-      const entries = entriesFromWire(fields.next(), prev, envelope.term);
+      const entries = entriesFromWire(fields.next(), prev, term);
       const commit = fields.whole();
       const round = fields.whole();
       const leaseMs = fields.whole();
-      return { kind: "append_request", ...envelope, prev, entries, commit, round, leaseMs };
+      return { kind: "append_request", from, to, term, prev, entries, commit, round, leaseMs };
     }
     case Kind.appendResponse:
-      return readAppendResponse(envelope, fields);
+      return readAppendResponse({ from, to, term }, fields);
     case Kind.heartbeatRequest: {
       const commit = fields.whole();
       const round = fields.whole();
       const leaseMs = fields.whole();
       const synced = fields.whole();
-      return { kind: "heartbeat_request", ...envelope, commit, round, leaseMs, synced };
+      return { kind: "heartbeat_request", from, to, term, commit, round, leaseMs, synced };
     }
     case Kind.heartbeatResponse: {
       const round = fields.whole();
-      return { kind: "heartbeat_response", ...envelope, round, lastSynced: fields.whole() };
+      return { kind: "heartbeat_response", from, to, term, round, lastSynced: fields.whole() };
     }
     case Kind.readIndexRequest:
-      return { kind: "read_index_request", ...envelope, context: fields.whole() };
+      return { kind: "read_index_request", from, to, term, context: fields.whole() };
     case Kind.readIndexResponse: {
       const context = fields.whole();
-      return { kind: "read_index_response", ...envelope, context, index: fields.wholeOrNull() };
+      return { kind: "read_index_response", from, to, term, context, index: fields.wholeOrNull() };
     }
     case Kind.timeoutNow:
-      return { kind: "timeout_now", ...envelope };
+      return { kind: "timeout_now", from, to, term };
     case Kind.removalNotice:
-      return { kind: "removal_notice", ...envelope, membership: fields.logId() };
+      return { kind: "removal_notice", from, to, term, membership: fields.logId() };
     default:
       throw malformed(`kind ${kind} is unknown`);
   }
 }
 
 function readAppendResponse(
-  envelope: { from: ReplicaId; to: ReplicaId; term: number },
+  { from, to, term }: { from: ReplicaId; to: ReplicaId; term: number },
   fields: Fields,
 ): Message {
   const round = fields.whole();
   const prevIndex = fields.whole();
   const match = fields.wholeOrNull();
   const index = fields.wholeOrNull();
-  const term = fields.wholeOrNull();
-  if ((index === null) !== (term === null)) throw malformed("half a hint is none");
+  const hintTerm = fields.wholeOrNull();
+  if ((index === null) !== (hintTerm === null)) throw malformed("half a hint is none");
   if (match !== null && index !== null) throw malformed("an accepted append has no hint");
-  const hint = index === null || term === null ? null : { index, term };
-  return { kind: "append_response", ...envelope, round, prevIndex, match, hint };
+  const hint = index === null || hintTerm === null ? null : { index, term: hintTerm };
+  return { kind: "append_response", from, to, term, round, prevIndex, match, hint };
 }
 
 function entriesToWire(entries: readonly Entry[]): Packable[] {

@@ -260,15 +260,15 @@ class Staging {
   private used = 0;
   private copies = 0;
 
-  copy({ bytes, ...place }: Omit<Part, "length">): Part {
+  copy(bytes: Uint8Array): Uint8Array {
     const { length } = bytes;
     this.copies += 1;
-    if (this.used + length > STAGING_BYTES) return { ...place, length, bytes: bytes.slice() };
+    if (this.used + length > STAGING_BYTES) return bytes.slice();
     this.buffer ??= new Uint8Array(STAGING_BYTES);
     const copy = this.buffer.subarray(this.used, this.used + length);
     copy.set(bytes);
     this.used += length;
-    return { ...place, length, bytes: copy };
+    return copy;
   }
 
   /** So many copies are needed no more. */
@@ -322,7 +322,11 @@ class JournaledFile extends FileLayer {
     const { segment } = this;
     const isSmall = segment !== null && this.disk.isJournaling && bytes.length <= SMALL_BYTES;
     if (!isSmall || this.isLoose) this.lastLoose = this.writes;
-    else this.staged.push(this.disk.staging.copy({ ...segment, position, bytes }));
+    else {
+      const { directory, segment: number } = segment;
+      const copy = this.disk.staging.copy(bytes);
+      this.staged.push({ directory, segment: number, position, length: copy.length, bytes: copy });
+    }
   }
 
   override truncate(size: number): void {

@@ -110,11 +110,21 @@ export function encodeHeader(header: SegmentHeader): Uint8Array {
 }
 
 export function addHardState(writer: RecordWriter, state: HardState): void {
-  const vote = state.vote === null ? NO_VOTE : utf8(state.vote);
+  const vote = state.vote === null ? NO_VOTE : bytesOfVote(state.vote);
   const voted = state.vote === null ? 0 : 1;
   writer.add(RecordKind.hardState, voted, state.commit, state.term, 0, vote);
 }
 const NO_VOTE = new Uint8Array(0);
+
+/** Nearly every write has a hard state, for its commit index, and there are few replicas to vote for. */
+const votes = new Map<string, Uint8Array>();
+const MOST_VOTES = 256;
+
+function bytesOfVote(vote: string): Uint8Array {
+  if (votes.size > MOST_VOTES) votes.clear();
+  if (!votes.has(vote)) votes.set(vote, utf8(vote));
+  return votes.get(vote)!;
+}
 
 export function addBase(writer: RecordWriter, base: SnapshotMeta): void {
   const { last, timeMs } = base;
