@@ -113,7 +113,8 @@ export class TurnBatches {
     this.scheduled = false;
     const batches = [...this.full, ...this.open.values()];
     this.full = [];
-    this.open.clear();
+    // A map that is cleared keeps all its later contents from V8's collector of young objects.
+    this.open = new Map();
     for (const batch of batches) void this.send(batch);
   }
 
