@@ -29,6 +29,21 @@ Deno.test("a command proposed at the leader is applied on every replica, once", 
   }
 });
 
+Deno.test("a replica that has applied an entry is not processed again for that", async () => {
+  const cluster = new TestCluster(1);
+  const leader = await cluster.elected();
+  await put(cluster, leader, "a");
+  const replica = cluster.replica(leader);
+  const process = replica.process.bind(replica);
+  const applied: number[] = [];
+  replica.process = () => {
+    process();
+    applied.push(cluster.machine(leader).applied);
+  };
+  await put(cluster, leader, "b");
+  assertEquals(applied, [1, 2], "once to write it, and once after the sync");
+});
+
 Deno.test("a follower refuses a command and names the leader's address", async () => {
   const cluster = new TestCluster(3);
   const leader = await cluster.elected();
