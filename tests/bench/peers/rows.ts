@@ -114,6 +114,8 @@ const storeLoads: readonly Load[] = [{
   run: (nodes) => nodes.store?.(1),
 }, {
   rows: [rate("bank: transfers, 1,000 in flight", false, "transferPerSecond")],
+  // Deposits come first.
+  warmUps: 0,
   run: (nodes) => nodes.bank?.(1_000),
 }];
 
