@@ -3,7 +3,7 @@
 import { join } from "@std/path";
 import { markdownTable, writeReadmeTable } from "../../readme_table.ts";
 import { barChart } from "./chart.ts";
-import type { Peer } from "./peer.ts";
+import { outputOf, type Peer } from "./peer.ts";
 import { median, PARTS, type Row, shown } from "./rows.ts";
 
 const DOCS = join(import.meta.dirname!, "../../../docs");
@@ -76,6 +76,8 @@ export async function keep(fresh: readonly Result[], peers: readonly Peer[]): Pr
   const all = [...earlier, ...fresh];
   const results = rowsIn(all).flatMap(({ title }) => all.filter(({ row }) => row === title));
   Deno.writeTextFileSync(RESULTS, results.map((result) => `${JSON.stringify(result)}\n`).join(""));
-  Deno.writeTextFileSync(join(DOCS, "figures/peers.svg"), chartOf(results, peers));
+  const chart = join(DOCS, "figures/peers.svg");
+  Deno.writeTextFileSync(chart, chartOf(results, peers));
+  await outputOf(Deno.execPath(), ["fmt", "--quiet", chart]);
   await writeReadmeTable("peers", tableOf(results, peers), join(DOCS, "figures.md"));
 }
