@@ -1,7 +1,7 @@
 /** Kafka: three nodes that are broker and controller each. It confirms before it syncs. */
 
 import { join } from "@std/path";
-import { freePort } from "../../e2e/harness.ts";
+import { eventually, freePort } from "../../e2e/harness.ts";
 import { classPath, gapsOfKills, hasJava, KAFKA_VERSION, KafkaClients } from "./kafka_clients.ts";
 import { listening, oneWidth, outputOf, type Peer } from "./peer.ts";
 
@@ -43,13 +43,18 @@ export const kafka: Peer = {
 
 function topicsAt(clients: KafkaClients, ports: readonly number[]) {
   const bootstrap = ports.map((port) => `127.0.0.1:${port}`).join(",");
-  const change = (count: number, ...words: string[]) =>
-    clients.tool("TopicCommand", "--bootstrap-server", bootstrap, "--topic", `t${count}`, ...words);
-  const width = oneWidth(
-    (count) =>
-      change(count, "--create", "--partitions", String(count), "--replication-factor", "3"),
-    (count) => change(count, "--delete"),
-  );
+  const run = (tool: string, count: number, ...words: string[]) =>
+    clients.tool(tool, "--bootstrap-server", bootstrap, "--topic", `t${count}`, ...words);
+  const create = async (count: number) => {
+    const shape = ["--partitions", String(count), "--replication-factor", "3"];
+    await run("TopicCommand", count, "--create", ...shape);
+    // A producer that begins before all leaders serve can be stuck until its batches expire.
+    await eventually(`the leaders of t${count}`, async () => {
+      const printed = await run("GetOffsetShell", count);
+      return printed.match(/^t\d+:\d+:0$/gm)?.length === count || null;
+    });
+  };
+  const width = oneWidth(create, (count) => run("TopicCommand", count, "--delete"));
   return { bootstrap, topic: (count: number) => width(count).then(() => `t${count}`) };
 }
 

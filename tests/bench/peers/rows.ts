@@ -42,8 +42,8 @@ export interface Part {
 const ALL_PEERS = ["Kafka", "NATS JetStream", "RabbitMQ", "etcd"];
 const WIDTHS = [1, 8, 64, 500];
 const IDLE_MS = 3_000;
-/** Kafka's machines compile for about so many of the first loads. */
-const FIRST_WARM_UPS = 4;
+/** Kafka's machines compile for about so many of the first loads, which are smaller with its producer. */
+const FIRST_WARM_UPS = { librdkafka: 4, producer: 8 };
 
 function shape(size: number, count: number): string {
   return `${size === 1_024 ? "1 KiB" : `${size} B`}, ${count} partition${count === 1 ? "" : "s"}`;
@@ -58,7 +58,7 @@ function kafkaLoads(client: "librdkafka" | "producer", title: string, messages: 
   return WIDTHS.flatMap((partitions) =>
     [100, 1_024].map((size, at): Load => ({
       rows: [rate(`${title}, ${shape(size, partitions)}`, partitions === 8)],
-      warmUps: at > 0 ? 0 : partitions === 1 ? FIRST_WARM_UPS : 1,
+      warmUps: at > 0 ? 0 : partitions === 1 ? FIRST_WARM_UPS[client] : 1,
       run: ({ kafka }, { clients }) =>
         kafka && clients[client](kafka, { partitions, size, messages: messages[at] }),
     }))
