@@ -17,6 +17,7 @@ import {
   AUTO_CREATE,
   clusterStatusMethod,
   compactedMethod,
+  compactionOf,
   configureTopicMethod,
   createConfiguredTopicMethod,
   createTopicMethod,
@@ -324,6 +325,7 @@ function kept(
   options: readonly TopicOption[],
 ): string {
   const bounds = [
+    ...(compactionOf(options) === null ? [] : ["the last message of each key"]),
     ...(retentionBytes > 0 ? [`${formatSize(retentionBytes)} of each`] : []),
     ...(retentionMs > 0 ? [`for ${formatDuration(retentionMs)}`] : []),
     ...(isUntilDone(options) ? ["until every group has finished it"] : []),

@@ -29,6 +29,8 @@ Deno.test("a compacted topic keeps the last message of each key, though its lead
     const cluster = new QueueCluster(harness, { brokerFlags: ["--log-level", "debug"] });
     await cluster.ready();
     await cluster.done(["topic", "create", "t", "--compact"]);
+    const words = await cluster.done(["topic", "describe", "t"]);
+    assert(words.includes("kept: the last message of each key"), words);
     const keys = 20_000;
     const lines = Array.from(
       { length: 6 * keys },

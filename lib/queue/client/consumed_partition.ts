@@ -423,7 +423,7 @@ export class ConsumedPartition {
       throw new TrilogError(
         "offset_out_of_range",
         `Cannot consume ${this.topic}/${this.partition} at offset ${reader.offset} for group ` +
-          `${group}: ${state}; choose another onBehind, seek, or reset the group`,
+          `${group}: ${state}; reset the group, seek, or choose another onBehind (--on-behind)`,
         { cause },
       );
     }
