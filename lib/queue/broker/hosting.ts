@@ -14,6 +14,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { LogId, Membership } from "../../consensus/raft/types.ts";
 import type { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
 import { isDiskFull } from "../../consensus/storage/disk.ts";
+import { LATER_TERMS } from "../../consensus/storage/first_terms.ts";
 import { type GroupDirectory, type LostGroup, takeCensus } from "../../consensus/storage/groups.ts";
 import {
   groupDirectory,
@@ -147,9 +148,26 @@ export class Hosting {
       }
       this.found(hosted);
     }
-    this.files.endFirstTerms(this.groups.values());
+    // Until the directory names its groups, only the first release has used it.
+    if (identity.groups === null) this.files.endFirstTerms(this.groups.values());
     this.tryNameHosted();
     for (const hosted of this.groups.values()) this.tryOpen(hosted);
+    this.reopenStranded();
+  }
+
+  /**
+   * The second release named the groups of the first, and then failed at their states. Such a state
+   * in an early term shows that it never took part. Those logs come last: a crash leaves the proof.
+   */
+  private reopenStranded(): void {
+    const isProof = ({ partition }: Hosted) =>
+      partition?.machine.isOfFirstRelease === true && partition.replica.raft.term < LATER_TERMS;
+    const all = [...this.groups.values()];
+    if (!all.some(isProof)) return;
+    all.sort((left, right) => Number(isProof(left)) - Number(isProof(right)));
+    for (const hosted of all) this.close(hosted, true);
+    this.files.endFirstTerms(all);
+    for (const hosted of all) this.tryOpen(hosted);
   }
 
   /** Copies that were not finished: no group counts on them yet. */

@@ -54,9 +54,8 @@ export class ReplicaFiles {
     });
   }
 
-  /** Until the directory names its groups, only the first release has used it: `first_terms.ts`. */
+  /** For logs that only the first release has written to: `first_terms.ts`. */
   endFirstTerms(places: Iterable<Place>): void {
-    if (this.options.identity.groups !== null) return;
     for (const place of places) if (place.notes.state === "open") this.endFirstTermsOf(place);
   }
 

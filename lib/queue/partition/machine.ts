@@ -237,6 +237,11 @@ export class PartitionMachine implements StateMachine {
     return this.positions.known;
   }
 
+  /** Whether this is a state as the first release had it. */
+  get isOfFirstRelease(): boolean {
+    return this.requests instanceof ProducerTable;
+  }
+
   /** What the first release wrote is decided as it was there, so that messages keep their offsets. */
   private noteRelease({ isOfFirstRelease = false }: ApplyContext): void {
     const { requests } = this;
@@ -260,7 +265,7 @@ export class PartitionMachine implements StateMachine {
   /** Canonical: equal machines give equal bytes. */
   snapshot(): Uint8Array {
     return pack([
-      this.requests instanceof ProducerTable ? FIRST_VERSION : SNAPSHOT_VERSION,
+      this.isOfFirstRelease ? FIRST_VERSION : SNAPSHOT_VERSION,
       this.index.store(),
       this.times.store(),
       this.producers.store(),
