@@ -71,6 +71,18 @@ Deno.test("mirror says at once that the target lacks a partition which the sourc
   });
 });
 
+Deno.test("mirror that is ended by SIGTERM commits, leaves its group, and copies nothing twice", async () => {
+  await withHarness(async (harness) => {
+    const { from, to, servers, follower } = await mirrored(harness);
+    assertEquals(await follower.terminate(), 143);
+    const { group } = JSON.parse(await from.done(["group", "list", "--json"]));
+    const { members } = JSON.parse(await from.done(["group", "describe", group, "--json"]));
+    assertEquals(members, []);
+    await from.done(["mirror", "--to", servers, "t"]);
+    assertEquals(await contents(to, "t"), await contents(from, "t"));
+  });
+});
+
 const kcat = presentClients().get("kcat");
 
 Deno.test("mirror copies to librdkafka's own cluster", { ignore: !kcat }, async () => {
