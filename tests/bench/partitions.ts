@@ -62,11 +62,16 @@ class Watcher {
 
   /** Waits until every group has a leader; gives the terms, and what it took in seconds. */
   async allLed(groups: readonly Group[], sinceMs: number) {
-    for (;;) {
-      const terms = await this.terms(groups);
+    // To ask for all of them each time would take a good part of the brokers' time.
+    for (let asked = groups;;) {
+      const terms = await this.terms(asked);
+      const missing = asked.filter(({ groupId }) => !terms.has(groupId));
       const tookMs = nowMs() - sinceMs;
-      console.error(`${(tookMs / 1_000).toFixed(1)} s: ${terms.size} of ${groups.length} led`);
-      if (terms.size === groups.length) return { terms, seconds: (tookMs / 1_000).toFixed(1) };
+      const seconds = (tookMs / 1_000).toFixed(1);
+      console.error(`${seconds} s: ${groups.length - missing.length} of ${groups.length} led`);
+      if (terms.size === groups.length) return { terms, seconds };
+      asked = missing.length === 0 ? groups : missing;
+      if (missing.length === 0) continue;
       if (tookMs > LONGEST_MS) throw new Error("some partitions have no leader");
       await sleep(LOOK_MS);
     }
