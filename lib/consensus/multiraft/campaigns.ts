@@ -17,6 +17,7 @@
 
 import type { Raft } from "../raft/raft.ts";
 import type { Input, ReplicaId } from "../raft/types.ts";
+import { crowdPatienceMs } from "./lateness.ts";
 
 /** The part of a replica that decides when it campaigns. */
 export interface Campaigner {
@@ -26,6 +27,8 @@ export interface Campaigner {
   firstLeader: ReplicaId | null;
   /** When it was opened, or last woke. */
   readonly awakeSinceMs: number;
+  /** When a client last wanted something of it. */
+  readonly lastActiveMs: number;
   step(input: Input): void;
 }
 
@@ -55,6 +58,8 @@ const BUSY_TIMEOUTS = 3;
 const FOUNDING_TIMEOUTS = 10;
 /** After a start they wait for as long, or less: a process with few groups starts soon. */
 const GROUP_START_MS = 5;
+/** Processes that start together end the opening of their groups so far apart, for each group. */
+const GROUP_SPREAD_MS = 1;
 
 export class Campaigns<Hosted extends Campaigner> {
   /** Since when each campaign is under way. */
@@ -65,12 +70,16 @@ export class Campaigns<Hosted extends Campaigner> {
   private readonly left = new Map<ReplicaId, Set<Hosted>>();
   /** Those that had their turn, and no leader came of it. */
   private readonly again = new Set<Hosted>();
-  /** Replicas whose first leader has had its turn, in vain. */
-  private readonly tried = new Set<Hosted>();
+  /** Those that wait for the outcome of their first leader's campaign. */
+  private readonly voting = new Set<Hosted>();
+  /** When the first leader of each replica began to campaign, as long as no leader came of it. */
+  private readonly tried = new Map<Hosted, number>();
   /** When each process last asked for a vote here. */
   private readonly askedMs = new Map<ReplicaId, number>();
   /** Where each of those that wait does so. */
   private readonly places = new Map<Hosted, Set<Hosted>>();
+  /** The first tick: the replicas of a start are open by then. */
+  private startedMs: number | null = null;
 
   constructor(private readonly context: CampaignContext<Hosted>) {}
 
@@ -82,6 +91,10 @@ export class Campaigns<Hosted extends Campaigner> {
   /** Whether a replica whose timer has run out may campaign now; else it waits for its turn. */
   mayBegin(replica: Hosted, nowMs: number): boolean {
     if (this.underWay.has(replica)) return true;
+    if (this.isVoting(replica, nowMs)) {
+      this.wait(replica, this.voting);
+      return false;
+    }
     const place = this.placeOf(replica);
     const isFirst = place === this.own || this.tried.has(replica) ||
       (place !== this.others && !this.isLeft(replica, nowMs));
@@ -95,6 +108,7 @@ export class Campaigns<Hosted extends Campaigner> {
 
   /** Gives turns to those that wait; call it every tick. `isLate`: the process has enough to do. */
   tick(nowMs: number, isLate: boolean): void {
+    this.startedMs ??= nowMs;
     if (this.isIdle) return;
     for (const [replica, sinceMs] of this.underWay) {
       const isVain = replica.raft.leader === null;
@@ -114,8 +128,9 @@ export class Campaigns<Hosted extends Campaigner> {
   }
 
   /**
-   * A replica has a leader, or leads. Others may campaign when the followers know that its first
-   * entry is committed: where they are slow to answer, more groups would only make them slower.
+   * A replica has a leader, or leads. A leader keeps its turn until its followers are level, or
+   * until it serves clients with its first entry committed: where followers are slow to answer, more
+   * groups would only make them slower.
    */
   found(replica: Hosted): void {
     replica.firstLeader = null;
@@ -123,10 +138,11 @@ export class Campaigns<Hosted extends Campaigner> {
     if (this.leave(replica)) this.context.activate(replica);
     this.tried.delete(replica);
     const { role, isEstablished } = replica.raft;
-    if (role !== "leader" || isEstablished) this.underWay.delete(replica);
+    const isUsed = replica.lastActiveMs > (this.underWay.get(replica) ?? 0);
+    if (role !== "leader" || isEstablished && isUsed) this.underWay.delete(replica);
   }
 
-  /** A replica has closed. */
+  /** A replica has closed, or is a leader whose followers are level. */
   forget(replica: Hosted): void {
     this.leave(replica);
     this.tried.delete(replica);
@@ -137,8 +153,9 @@ export class Campaigns<Hosted extends Campaigner> {
   asked(from: ReplicaId, replica: Hosted, nowMs: number): void {
     this.askedMs.set(from, nowMs);
     if (replica.firstLeader !== from) return;
-    this.tried.add(replica);
-    if (this.leave(replica)) this.wait(replica, this.again);
+    if (!this.tried.has(replica)) this.tried.set(replica, nowMs);
+    if (!this.places.has(replica) || this.voting.has(replica)) return;
+    this.wait(replica, this.isVoting(replica, nowMs) ? this.voting : this.again);
   }
 
   /**
@@ -156,7 +173,10 @@ export class Campaigns<Hosted extends Campaigner> {
   /** A process is gone: nothing is left to it. */
   lost(id: ReplicaId): void {
     this.askedMs.delete(id);
-    for (const replica of this.left.get(id) ?? []) this.wait(replica, this.placeOf(replica));
+    const voting = [...this.voting].filter(({ firstLeader }) => firstLeader === id);
+    for (const replica of [...this.left.get(id) ?? [], ...voting]) {
+      this.wait(replica, this.placeOf(replica));
+    }
   }
 
   /** The next one whose turn it is. */
@@ -165,8 +185,19 @@ export class Campaigns<Hosted extends Campaigner> {
     for (const [replica] of this.left.values()) {
       if (replica !== undefined && !this.isLeft(replica, nowMs)) return replica;
     }
+    const [voted] = this.voting;
+    if (voted !== undefined && !this.isVoting(voted, nowMs)) return voted;
     const [replica] = this.again;
     return replica;
+  }
+
+  /** Among many groups an election takes long, and a second campaign would split its votes. */
+  private isVoting(replica: Hosted, nowMs: number): boolean {
+    return nowMs - (this.tried.get(replica) ?? -Infinity) < this.patienceMs;
+  }
+
+  private get patienceMs(): number {
+    return crowdPatienceMs(this.context.countGroups(), this.context.electionTimeoutMs);
   }
 
   /** Whether a replica leaves the campaign to its first leader, which may still have to start. */
@@ -174,9 +205,11 @@ export class Campaigns<Hosted extends Campaigner> {
     const timeoutMs = this.context.electionTimeoutMs;
     const askedMs = this.askedMs.get(firstLeader ?? "") ?? -Infinity;
     const longestMs = FOUNDING_TIMEOUTS * timeoutMs;
-    const startMs = raft.vote === null ? longestMs : this.context.countGroups() * GROUP_START_MS;
-    return nowMs - askedMs < BUSY_TIMEOUTS * timeoutMs ||
-      nowMs - awakeSinceMs < Math.min(startMs, longestMs);
+    const groups = this.context.countGroups();
+    const startMs = raft.vote === null ? longestMs : groups * GROUP_START_MS;
+    return nowMs - askedMs < BUSY_TIMEOUTS * timeoutMs + this.patienceMs ||
+      nowMs - awakeSinceMs < Math.min(startMs, longestMs) + this.patienceMs ||
+      nowMs - (this.startedMs ?? nowMs) < groups * GROUP_SPREAD_MS;
   }
 
   private placeOf({ group, raft, firstLeader }: Hosted): Set<Hosted> {

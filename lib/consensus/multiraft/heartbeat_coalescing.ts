@@ -24,7 +24,7 @@
  * - `wake`, by a follower that does not agree, or that another one woke: the leader wakes
  * - `gone`, where a replica is closed or never was: a follower campaigns within 10 ms, a leader
  *   probes
- * - `opened`, by a new replica that asks for its earlier promises: the leader wakes
+ * - `opened`, by a new replica that asks for its earlier promises: the leader wakes (returns.ts)
  *
  * Frames of a process, each with a digest of the groups at rest that both share: `beat`, by the
  * leaders' process, and `reply`. Where a digest differs from the own one for 100 ms, some groups
@@ -71,6 +71,12 @@ import type { Replica } from "./replica.ts";
 export interface BeatContext {
   readonly logger: Logger;
   readonly random: Random;
+  /** See `Lateness.crowdMs`. */
+  crowdMs(): number;
+  /** Time since a process last sent any frame. */
+  silentMs(id: ReplicaId): number;
+  /** A leader has nothing more to say to the members that are there. */
+  settled(replica: Replica): void;
   /** How many replicas tick. */
   countAwake(): number;
   /** Whether a process has ended, as far as is known. */
@@ -138,8 +144,9 @@ export class HeartbeatCoalescer {
     const sinceMs = Math.max(nowMs - this.timing.timeoutMs, awakeSinceMs);
     const isGone = (id: ReplicaId, trackedMs: number) =>
       this.context.isGone(id) ||
-      nowMs - Math.max(trackedMs, awakeSinceMs) >= this.timing.timeoutMs;
+      nowMs - Math.max(trackedMs, awakeSinceMs) >= this.answerMs(id);
     const members = raft.levelMembers(sinceMs, isGone);
+    if (members !== null) this.context.settled(replica);
     const isWhole = members?.length === Object.keys(raft.membership.nodes).length - 1;
     if (!isWhole && this.context.countAwake() <= MOST_AWAKE) return false;
     if (members === null || !members.every((id) => this.answers(this.peer(id), nowMs))) {
@@ -154,6 +161,12 @@ export class HeartbeatCoalescer {
     }
     this.setQuiescent(replica);
     return true;
+  }
+
+  /** Time for a member's answer: longer while its process is busy with other groups. */
+  private answerMs(id: ReplicaId): number {
+    const { timeoutMs } = this.timing;
+    return timeoutMs + (this.context.silentMs(id) < timeoutMs ? this.context.crowdMs() : 0);
   }
 
   /** Whether a process answers beats; where none is sent, they begin now. */

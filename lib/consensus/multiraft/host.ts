@@ -116,6 +116,7 @@ export class Host implements PeerHandler {
       dirty: this.dirty,
       replica: (group) => this.groups.get(group),
       countGroups: () => this.groups.size,
+      silentMs: (id) => this.context.silentMs(id),
       send,
       process: (replica) => this.process(replica),
       hurry: () => this.hurry(),
@@ -284,7 +285,7 @@ export class Host implements PeerHandler {
       case FrameKind.opened:
         replica.questions.answer(from);
         // It has no leader yet, or was missed while its group rested.
-        if (replica.isLeader) this.ticker.beats.wake(replica, from);
+        if (replica.isLeader) this.ticker.returns.opened(replica, nowMs);
         else this.ticker.campaigns.memberOpened(replica);
         break;
       case FrameKind.acknowledged:

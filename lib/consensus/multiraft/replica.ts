@@ -303,7 +303,7 @@ export class Replica {
   /** A core learns of time in which this process did not run before it judges anything. */
   private tick(held: boolean, nowMs: number): void {
     const { lostMs, patienceMs, crowdMs } = this.context.lateness;
-    const starvation = { lateMs: lostMs - this.lostMs, patienceMs: patienceMs + crowdMs };
+    const starvation = { lateMs: lostMs - this.lostMs, patienceMs: patienceMs + crowdMs, crowdMs };
     this.lostMs = lostMs;
     this.feed({ kind: "tick", starvation, held }, nowMs);
   }

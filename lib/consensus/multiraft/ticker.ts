@@ -14,6 +14,7 @@ import { HeartbeatCoalescer } from "./heartbeat_coalescing.ts";
 import { crowdPatienceMs, Lateness } from "./lateness.ts";
 import { LogMarks } from "./log_marks.ts";
 import type { Replica } from "./replica.ts";
+import { Returns } from "./returns.ts";
 
 export interface TickerOptions {
   readonly self: ReplicaId;
@@ -31,6 +32,8 @@ export interface TickerContext {
   readonly dirty: Set<Replica>;
   replica(group: string): Replica | undefined;
   countGroups(): number;
+  /** Time since a process last sent any frame. */
+  silentMs(id: ReplicaId): number;
   send(to: ReplicaId, group: string, body: Packable): void;
   /** Carries out what a core wants. */
   process(replica: Replica): void;
@@ -42,6 +45,7 @@ export class Ticker {
   readonly lateness: Lateness;
   readonly beats: HeartbeatCoalescer;
   readonly campaigns: Campaigns<Replica>;
+  readonly returns: Returns = new Returns((replica) => this.beats.wake(replica));
   /** Time between two ticks while any replica has them. */
   private readonly everyMs: number;
   private readonly heartbeatMs: number;
@@ -74,6 +78,9 @@ export class Ticker {
     const { quiesceAfterMs = QUIESCE_HEARTBEATS * heartbeatMs } = options;
     this.beats = new HeartbeatCoalescer(self, {
       ...shared,
+      crowdMs: () => this.lateness.crowdMs,
+      silentMs: (id) => context.silentMs(id),
+      settled: (replica) => this.campaigns.forget(replica),
       countAwake: () => this.active.size,
       logger: options.logger,
       random: options.random,
@@ -116,6 +123,7 @@ export class Ticker {
     this.woken.delete(replica);
     this.beats.forgetGroup(replica);
     this.campaigns.forget(replica);
+    this.returns.forget(replica);
   }
 
   connected(peer: ReplicaId): void {
@@ -141,6 +149,7 @@ export class Ticker {
     const starvation = this.lateness.tick(nowMs);
     this.lateness.crowdMs = crowdPatienceMs(this.context.countGroups(), this.electionTimeoutMs);
     this.campaigns.tick(nowMs, starvation !== undefined);
+    this.returns.tick(nowMs, this.electionTimeoutMs + this.lateness.crowdMs);
     for (const replica of this.active) if (nowMs >= replica.tickDueMs) this.tickOne(replica, nowMs);
     this.beats.tick(nowMs, starvation);
   }

@@ -109,6 +109,8 @@ export class Core {
   electionDeadlineMs = 0;
   /** Added to timeouts while the host is short of running time. */
   patienceMs = 0;
+  /** See `Starvation.crowdMs`. */
+  crowdMs = 0;
   /** When the present leader was last heard; minus infinity: there is no reason to wait for it. */
   leaderContactMs = -Infinity;
   /** The last leader's process is most likely dead: campaign soon and retry soon. */

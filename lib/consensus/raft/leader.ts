@@ -112,7 +112,7 @@ export function tickLeader(core: Core, leadership: Leadership): void {
   if (transfer !== null && core.nowMs >= transfer.deadlineMs) leadership.transfer = null;
   if (core.log.commit < leadership.noop) advanceCommit(core, leadership);
   if (core.leadership === leadership && core.nowMs >= leadership.heartbeatDueMs) {
-    broadcastHeartbeat(core, leadership);
+    broadcastHeartbeat(core, leadership, true);
   }
 }
 

@@ -34,6 +34,9 @@ export class Progress {
   round = 0;
   roundSentMs = -Infinity;
   lastHeardMs: number | null = null;
+  /** Round and time of the last heartbeat that it was sent. */
+  askedRound = 0;
+  askedMs = -Infinity;
   /** When the leader began to track it: it cannot have answered before. */
   readonly sinceMs: number;
   /**

@@ -247,6 +247,7 @@ function start(core: Core, nowMs: number): void {
 
 function tick(core: Core, starvation: Starvation | undefined, held: boolean): void {
   core.patienceMs = starvation?.patienceMs ?? 0;
+  core.crowdMs = starvation?.crowdMs ?? 0;
   if (starvation !== undefined) discount(core, starvation.lateMs);
   if (core.leadership !== null) {
     tickLeader(core, core.leadership);

@@ -234,6 +234,8 @@ export interface Starvation {
   readonly lateMs: number;
   /** What election timeout and check-quorum window are longer by at the moment. */
   readonly patienceMs: number;
+  /** The part of it that is granted to hosts of many groups, whose frames wait for each other. */
+  readonly crowdMs?: number;
 }
 
 /** All that may happen to a core. A run is a list of these and their times: it can be replayed. */

@@ -9,6 +9,8 @@ const FRAME_MS = 0.1;
 
 class Crowd extends TestCluster {
   mayBeAwake = 0;
+  /** Of the processes that are slower than others. */
+  declare frameMs: ReadonlyMap<string, number> | undefined;
 
   constructor(count: number, seed = 1) {
     super(3, Array.from({ length: count }, (_, at) => `g${at}`), seed, { quiesceAfterMs: 200 });
@@ -19,14 +21,15 @@ class Crowd extends TestCluster {
     const { host, process } = node;
     const take = host.frame.bind(host);
     const waiting: (() => void)[] = [];
+    const frameMs = this.frameMs?.get(node.id) ?? FRAME_MS;
     const next = () => {
       waiting.shift()!();
-      if (waiting.length > 0) process.after(FRAME_MS, "frame taken", next);
+      if (waiting.length > 0) process.after(frameMs, "frame taken", next);
     };
     host.frame = (from: string, group: string, body: Packable) => {
       const kept = structuredClone(body);
       waiting.push(() => take(from, group, kept));
-      if (waiting.length === 1) process.after(FRAME_MS, "frame taken", next);
+      if (waiting.length === 1) process.after(frameMs, "frame taken", next);
     };
   }
 
@@ -85,6 +88,24 @@ Deno.test("after a kill of all processes each group elects once, and who led bef
   assertOneEach(sum(crowd.terms()) - sum(terms), 200);
   const moved = crowd.leaders().filter((leader, at) => leader !== leaders[at]);
   assert(moved.length <= 10, `${moved.length} have another leader`);
+});
+
+Deno.test("a process that starts later and is slower needs one election for each group", async () => {
+  const crowd = new Crowd(600);
+  await crowd.allRest(20_000);
+  const [terms, leaders] = [crowd.terms(), crowd.leaders()];
+  for (const node of crowd.nodes) crowd.kill(node);
+  const [slow, ...quick] = crowd.nodes;
+  crowd.frameMs = new Map([[slow.id, 3 * FRAME_MS]]);
+  for (const node of quick) crowd.restart(node);
+  // Replicas are opened one after the other, and nothing else happens meanwhile.
+  for (const node of quick) node.process.block(4_000);
+  await crowd.run(4_400);
+  crowd.restart(slow);
+  await crowd.allRest(30_000);
+  assertEquals(sum(crowd.terms()) - sum(terms), 600);
+  const moved = crowd.leaders().filter((leader, at) => leader !== leaders[at]);
+  assert(moved.length <= 6, `${moved.length} have another leader`);
 });
 
 Deno.test("new groups wake no old ones, and take no leader from them", async () => {
