@@ -79,7 +79,7 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "missing-newest-segment-accepted",
     file: "lib/consensus/storage/recovery.ts",
-    find: "checkNewest(disk, options.directory, found.newest.header.number, mark);",
+    find: "checkNewest(disk, options.directory, found.newest.header.number, mark, names);",
     put: "",
     breaks: "A newest segment that is deleted or empty is not missed.",
     killers: [ROT],

@@ -204,11 +204,16 @@ class DenoDiskFile implements DiskFile {
     /** A new file needs its metadata synced once; later `fdatasync` covers data and length. */
     private isNew: boolean,
   ) {
-    this.length = isNew ? 0 : file.statSync().size;
+    this.length = isNew ? 0 : this.seekEnd();
   }
 
   size(): number {
-    return attempt("measure", this.path, () => this.file.statSync().size);
+    return attempt("measure", this.path, () => this.seekEnd());
+  }
+
+  /** Costs a fraction of `statSync`, which counts where thousands of logs are opened. */
+  private seekEnd(): number {
+    return this.cursor = this.file.seekSync(0, Deno.SeekMode.End);
   }
 
   readAt(position: number, into: Uint8Array): number {

@@ -122,7 +122,7 @@ class Recovery {
     if (found === null) return this.createLog(names, mark);
     let recovered: RecoveredLog | null = null;
     try {
-      checkNewest(disk, options.directory, found.newest.header.number, mark);
+      checkNewest(disk, options.directory, found.newest.header.number, mark, names);
       recovered = this.recover(found, names, mark);
     } finally {
       if (recovered === null) found.newest.file.close();

@@ -104,12 +104,13 @@ export function checkNewest(
   directory: string,
   newest: number,
   mark: SyncMark | null,
+  names: readonly string[] = disk.list(directory),
 ): void {
   if (mark !== null && mark.segment > newest) {
     const state = `it names segment ${mark.segment}, the newest one here is ${newest}`;
     throw corrupt(joinPath(directory, SYNC_MARK_FILE), 0, state);
   }
-  for (const name of disk.list(directory)) {
+  for (const name of names) {
     const number = parseIndexName(name);
     if (number === null || number < newest) continue;
     const state = `segment ${number} was closed, but segment ${number + 1} after it is missing`;
