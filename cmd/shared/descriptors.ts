@@ -72,7 +72,7 @@ export function shareDescriptors(limit: number, withHttp: boolean): DescriptorSh
   // A partition has one file; beyond this number they are closed and opened again.
   const files = limit < LARGE_LIMIT
     ? Math.min(Math.floor(limit / 4), 4_096)
-    : Math.min(Math.floor(limit / 2), limits.usualPartitions * 1.2);
+    : Math.min(Math.floor(limit * 0.6), limits.usualPartitions * 1.2);
   // The runtime has files, timers and signals of its own.
   const left = limit - 48 - calls - files;
   const http = withHttp ? Math.min(Math.floor(left / 3), limits.httpConnections) : 0;
