@@ -16,7 +16,7 @@
  */
 
 import type { Raft } from "../raft/raft.ts";
-import type { Input, ReplicaId } from "../raft/types.ts";
+import type { Input, ReplicaId, VoteRequest } from "../raft/types.ts";
 import { crowdPatienceMs } from "./lateness.ts";
 
 /** The part of a replica that decides when it campaigns. */
@@ -27,6 +27,8 @@ export interface Campaigner {
   firstLeader: ReplicaId | null;
   /** When it was opened, or last woke. */
   readonly awakeSinceMs: number;
+  /** Whether it waits for its turn, and has no ticks until then. */
+  waitsForTurn: boolean;
   /** When a client last wanted something of it. */
   readonly lastActiveMs: number;
   step(input: Input): void;
@@ -47,13 +49,15 @@ export interface CampaignContext<Hosted> {
 
 /** Campaigns at a time, and while the process is short of running time. */
 const MOST = 64;
-const MOST_WHEN_LATE = 16;
+const MOST_WHEN_LATE = 32;
 /** A campaign makes room for others after so many election timeouts. */
 const LONGEST_TIMEOUTS = 2;
 /** So does a new leader that its followers do not answer. */
 const LEADER_TIMEOUTS = 10;
 /** A process that campaigned within so many election timeouts goes on to do so. */
 const BUSY_TIMEOUTS = 3;
+/** Its second attempt comes after the first of all its groups: so much longer it is waited for. */
+const BUSY_PATIENCE = 10;
 /** In a new group the others wait so many election timeouts for the one that is to lead it. */
 const FOUNDING_TIMEOUTS = 10;
 /** After a start they wait for as long, or less: a process with few groups starts soon. */
@@ -150,12 +154,16 @@ export class Campaigns<Hosted extends Campaigner> {
   }
 
   /** Another process asked for a vote. */
-  asked(from: ReplicaId, replica: Hosted, nowMs: number): void {
+  asked({ from, last }: VoteRequest, replica: Hosted, nowMs: number): void {
     this.askedMs.set(from, nowMs);
     if (replica.firstLeader !== from) return;
-    if (!this.tried.has(replica)) this.tried.set(replica, nowMs);
-    if (!this.places.has(replica) || this.voting.has(replica)) return;
-    this.wait(replica, this.isVoting(replica, nowMs) ? this.voting : this.again);
+    const own = replica.raft.last;
+    // With a shorter log it does not get this vote: there is nothing to wait for.
+    const isBehind = last.term < own.term || last.term === own.term && last.index < own.index;
+    this.tried.set(replica, isBehind ? -Infinity : this.tried.get(replica) ?? nowMs);
+    if (!replica.waitsForTurn) return;
+    if (!this.isVoting(replica, nowMs)) this.wait(replica, this.again);
+    else if (!this.voting.has(replica)) this.wait(replica, this.voting);
   }
 
   /**
@@ -193,7 +201,15 @@ export class Campaigns<Hosted extends Campaigner> {
 
   /** Among many groups an election takes long, and a second campaign would split its votes. */
   private isVoting(replica: Hosted, nowMs: number): boolean {
-    return nowMs - (this.tried.get(replica) ?? -Infinity) < this.patienceMs;
+    const waitedMs = nowMs - (this.tried.get(replica) ?? -Infinity);
+    return waitedMs <
+      this.patienceMs * (this.isBusy(replica.firstLeader, nowMs) ? BUSY_PATIENCE : 1);
+  }
+
+  /** Whether a process goes on to campaign for its groups. */
+  private isBusy(id: ReplicaId | null, nowMs: number): boolean {
+    const quietMs = nowMs - (this.askedMs.get(id ?? "") ?? -Infinity);
+    return quietMs < BUSY_TIMEOUTS * this.context.electionTimeoutMs + 2 * this.patienceMs;
   }
 
   private get patienceMs(): number {
@@ -203,11 +219,10 @@ export class Campaigns<Hosted extends Campaigner> {
   /** Whether a replica leaves the campaign to its first leader, which may still have to start. */
   private isLeft({ raft, firstLeader, awakeSinceMs }: Hosted, nowMs: number): boolean {
     const timeoutMs = this.context.electionTimeoutMs;
-    const askedMs = this.askedMs.get(firstLeader ?? "") ?? -Infinity;
     const longestMs = FOUNDING_TIMEOUTS * timeoutMs;
     const groups = this.context.countGroups();
     const startMs = raft.vote === null ? longestMs : groups * GROUP_START_MS;
-    return nowMs - askedMs < BUSY_TIMEOUTS * timeoutMs + this.patienceMs ||
+    return this.isBusy(firstLeader, nowMs) ||
       nowMs - awakeSinceMs < Math.min(startMs, longestMs) + this.patienceMs ||
       nowMs - (this.startedMs ?? nowMs) < groups * GROUP_SPREAD_MS;
   }
@@ -229,12 +244,14 @@ export class Campaigns<Hosted extends Campaigner> {
     this.leave(replica);
     place.add(replica);
     this.places.set(replica, place);
+    replica.waitsForTurn = true;
     this.context.deactivate(replica);
   }
 
   /** Whether it was waiting. */
   private leave(replica: Hosted): boolean {
     this.places.get(replica)?.delete(replica);
+    replica.waitsForTurn = false;
     return this.places.delete(replica);
   }
 }

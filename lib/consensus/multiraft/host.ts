@@ -271,7 +271,7 @@ export class Host implements PeerHandler {
       case FrameKind.raft: {
         const message = plausible(messageFromWire(from, this.self, content), replica.raft.term);
         replica.step({ kind: "message", message });
-        if (message.kind === "vote_request") this.ticker.campaigns.asked(from, replica, nowMs);
+        if (message.kind === "vote_request") this.ticker.campaigns.asked(message, replica, nowMs);
         break;
       }
       case FrameKind.quiesce:

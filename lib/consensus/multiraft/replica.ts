@@ -70,8 +70,9 @@ export class Replica {
   lastActiveMs = 0;
   /** Host's time of the next tick, while this replica is awake. */
   tickDueMs = -Infinity;
-  /** See `Campaigner`. */
+  /** See `Campaigner`, as for the next. */
   firstLeader: ReplicaId | null;
+  waitsForTurn = false;
 
   private readonly pending: PendingRequests;
   private readonly writes: WriteQueue;
