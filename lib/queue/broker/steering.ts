@@ -26,6 +26,8 @@ export interface SteeringOptions extends BrokerContext {
 /** How often leaderships are looked at, and how often what has changed is reconciled. */
 const LOOK_MS = 100;
 const RECONCILE_MS = 500;
+/** For so many partitions more, news is told one look later. */
+const PARTITIONS_A_LOOK = 1_000;
 /** Everything is reconciled at least so often: members come and go while partitions rest. */
 const RECONCILE_ALL_MS = 5_000;
 /** The same after a time that found nothing to do. */
@@ -79,6 +81,8 @@ export class Steering {
   private busyLooks = 0;
   /** When each partition at rest last woke. */
   private readonly resting = new WeakMap<ServedPartition, number>();
+  private hasNews = false;
+  private toldMs = -Infinity;
   private stopped = false;
   private looks: Timer | null = null;
   private newsListener: () => void = () => {};
@@ -152,13 +156,24 @@ export class Steering {
     // One that was closed may have to begin again.
     if (hosting.closings !== this.closings) this.settledVersion = -1;
     this.closings = hosting.closings;
-    if (news) this.newsListener();
-    if (news || nowMs - this.reconciledMs >= RECONCILE_MS) this.reconcileSoon();
+    this.hasNews ||= news;
+    if (this.tellNews(nowMs) || nowMs - this.reconciledMs >= RECONCILE_MS) this.reconcileSoon();
+  }
+
+  /** Whether it did. A heartbeat looks through all partitions: among thousands, news is gathered. */
+  private tellNews(nowMs: number): boolean {
+    const pauseMs = Math.floor(this.options.hosting.size / PARTITIONS_A_LOOK) * LOOK_MS;
+    if (!this.hasNews || nowMs - this.toldMs < pauseMs) return false;
+    this.hasNews = false;
+    this.toldMs = nowMs;
+    this.newsListener();
+    return true;
   }
 
   /** Whether nothing has happened in a partition since the last look. */
   private isAtRest(partition: ServedPartition): boolean {
-    const { quiescent, awakeSinceMs } = partition.replica;
+    const { quiescent, awakeSinceMs, waitsForTurn } = partition.replica;
+    if (waitsForTurn) return this.memoryOf(partition).ledTerm === 0;
     if (!quiescent) return false;
     if (this.resting.get(partition) === awakeSinceMs) return true;
     this.resting.set(partition, awakeSinceMs);
@@ -272,7 +287,10 @@ export class Steering {
     try {
       await hosting.admit(({ groupId, epoch }) => assignments.replica(groupId)?.epoch === epoch);
       if (this.stopped) return;
-      for (const [groupId, firstLeader] of founded) {
+      // Those that were made while this admission waited for the one before may be part of it.
+      const later = this.founded.splice(0);
+      this.founded.push(...later.filter(([groupId]) => hosting.get(groupId) === undefined));
+      for (const [groupId, firstLeader] of [...founded, ...later]) {
         const replica = hosting.get(groupId)?.partition?.replica;
         if (replica === undefined) continue;
         replica.firstLeader = firstLeader;
@@ -439,7 +457,7 @@ export class Steering {
     const isTooSoon = memory.ledTerm === 0 || nowMs - memory.ledSinceMs < SETTLE_MS ||
       nowMs - memory.transferredMs < TRANSFER_PAUSE_MS;
     if (isTooSoon || this.handOvers === 0) {
-      this.settledVersion = -1;
+      this.changed.add(partition);
       return;
     }
     this.handOvers -= 1;

@@ -1,6 +1,6 @@
 /** How a broker carries out what the managers want while it has much else to do. */
 
-import { assert } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import type { Clock } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { LatestAssignments } from "../../../lib/queue/broker/latest_assignments.ts";
@@ -27,4 +27,23 @@ Deno.test("new replicas are made also where every timer of the process is late",
   const steering = new Steering(options as SteeringOptions);
   await steering["pause"](10);
   assert(nowMs > 100, "the process was left to its other work");
+});
+
+Deno.test("a replica knows its first leader at once, also where an earlier admission starts it", async () => {
+  const started = new Map<string, { partition: { replica: { firstLeader: string | null } } }>();
+  const admitted = Promise.withResolvers<void>();
+  const hosting = { admit: () => admitted.promise, get: (id: string) => started.get(id) };
+  const options = { self: "b1", hosting, logger: silentLogger };
+  const steering = new Steering(options as unknown as SteeringOptions);
+  const admission = steering["admit"]();
+  steering["founded"].push(["early", "b2"], ["late", "b3"]);
+  const start = (id: string) => started.set(id, { partition: { replica: { firstLeader: null } } });
+  const firstLeaders = () => [...started.values()].map((one) => one.partition.replica.firstLeader);
+  start("early");
+  admitted.resolve();
+  await admission;
+  assertEquals(firstLeaders(), ["b2"]);
+  start("late");
+  await steering["admit"]();
+  assertEquals(firstLeaders(), ["b2", "b3"]);
 });
