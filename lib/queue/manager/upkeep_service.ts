@@ -28,12 +28,17 @@ const COPY_BYTES_PER_MS = 64 * 2 ** 10;
 const COPY_BYTES_TOGETHER = 256 * 2 ** 20;
 /** An operator's wish to rebalance lasts this long after it was said for the last time. */
 const WISH_MS = 5_000;
+/** Pause between plans for each thousand partitions, but not for so long after a move. */
+const THOUSAND_PAUSE_MS = 500;
+const MOVING_MS = 60_000;
 
 export class UpkeepService {
   /** When each dead broker was first seen dead in this leadership. */
   private readonly deadMs = new Map<string, number>();
   private wishedUntilMs = -Infinity;
   private moving = false;
+  private plannedMs = -Infinity;
+  private movedMs = -Infinity;
   /** Room for new copies at that time; below 0 while a large one is under way. */
   private room = { bytes: COPY_BYTES_TOGETHER, atMs: 0 };
 
@@ -47,9 +52,12 @@ export class UpkeepService {
   /** Makes the moves that are due; call it regularly while this manager leads. */
   look(term: number): void {
     this.noticeDead();
-    if (this.moving) return;
+    const nowMs = this.options.clock.monotonicMs();
+    if (this.moving || nowMs - this.plannedMs < this.pauseMs(nowMs)) return;
+    this.plannedMs = nowMs;
     const moves = this.plan(AT_ONCE);
     if (moves.length === 0) return;
+    this.movedMs = nowMs;
     const { logger, leadership } = this.options;
     this.countCopies(moves);
     logger.info("moving replicas", { groups: moves.map(({ groupId }) => groupId).join(",") });
@@ -60,6 +68,12 @@ export class UpkeepService {
     }).finally(() => {
       this.moving = false;
     });
+  }
+
+  /** A plan looks at all partitions: where they are thousands and none moves, it is made seldom. */
+  private pauseMs(nowMs: number): number {
+    if (nowMs < this.wishedUntilMs || nowMs - this.movedMs < MOVING_MS) return 0;
+    return Math.floor(this.options.machine.state.partitionCount / 1_000) * THOUSAND_PAUSE_MS;
   }
 
   /** Evens out the load for a few seconds from now; returns what is left. */
