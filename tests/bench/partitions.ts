@@ -12,7 +12,7 @@ import { join } from "@std/path";
 import { Client } from "../../lib/queue/client/mod.ts";
 import { leadersMethod, metadataMethod } from "../../lib/queue/protocol/mod.ts";
 import { nowMs, sleep, withHarness } from "../e2e/harness.ts";
-import { QueueCluster } from "../e2e/queue_cluster.ts";
+import { QueueCluster, type Server } from "../e2e/queue_cluster.ts";
 import { markdownTable, writeReadmeTable } from "../readme_table.ts";
 import { processorMicros } from "./processor_time.ts";
 
@@ -82,13 +82,16 @@ function sum(terms: ReadonlyMap<string, number>): number {
   return [...terms.values()].reduce((all, term) => all + term, 0);
 }
 
+/** Processor time of these servers so far, in seconds; unlike durations it holds on a busy machine. */
+function spentSeconds(servers: readonly Server[]): number {
+  return servers.reduce((all, { process }) => all + processorMicros(process.pid).own, 0) / 1e6;
+}
+
 /** Share of a core that one broker takes while nothing happens, in per cent. */
 async function idleShare({ brokers }: QueueCluster): Promise<string> {
-  const micros = () =>
-    brokers.reduce((all, { process }) => all + processorMicros(process.pid).own, 0);
-  const [before, startMs] = [micros(), nowMs()];
+  const [before, startMs] = [spentSeconds(brokers), nowMs()];
   await sleep(IDLE_MS);
-  const share = (micros() - before) / brokers.length / (nowMs() - startMs) / 10;
+  const share = (spentSeconds(brokers) - before) / brokers.length / (nowMs() - startMs) * 1e5;
   return `${share.toFixed(1)} % of a core`;
 }
 
@@ -113,6 +116,7 @@ async function measure(
     let groups = await watcher.groups();
     const created = await watcher.allLed(groups, startMs);
     note(`${partitions.toLocaleString("en")} new partitions: all are led`, `${created.seconds} s`);
+    note("processor time of all servers", `${spentSeconds(cluster.servers).toFixed(0)} s`);
     note("elections beyond the first of each", sum(created.terms) - groups.length);
 
     startMs = nowMs();
@@ -130,9 +134,14 @@ async function measure(
     const { terms } = await watcher.allLed(groups, nowMs());
     await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
     startMs = nowMs();
+    const spent = spentSeconds(cluster.managers);
     cluster.brokers.forEach((broker) => cluster.restart(broker));
     const again = await watcher.allLed(groups, startMs);
     note("all brokers killed (-9) and started: all are led", `${again.seconds} s`);
+    note(
+      "processor time of all servers",
+      `${(spentSeconds(cluster.servers) - spent).toFixed(0)} s`,
+    );
     await sleep(IDLE_MS);
     const settled = await watcher.allLed(groups, nowMs());
     note(
