@@ -29,6 +29,9 @@ class Side {
     this.beats = new HeartbeatCoalescer(self, {
       logger: silentLogger,
       random: { next: () => 0 } as Random,
+      crowdMs: () => 0,
+      silentMs: () => 0,
+      settled: () => {},
       countAwake: () => 0,
       isGone: () => false,
       nowMs: () => 10_000,
