@@ -70,8 +70,9 @@ export async function groupPositions(
   }));
 }
 
-async function lossesFrom(
-  client: Client,
+/** What recoveries have left out from an offset on. */
+export async function lossesFrom(
+  client: Pick<Client, "partitionRequest">,
   topic: string,
   partition: number,
   offset: number,

@@ -26,7 +26,7 @@ import {
 import { recordsOf } from "../batch/batch_reader.ts";
 import type { PartitionRequest } from "./access.ts";
 import type { Client } from "./client.ts";
-import { type ResetTarget, resetTargets } from "./group_offsets.ts";
+import { lossesFrom, type ResetTarget, resetTargets } from "./group_offsets.ts";
 import { homeOf } from "./homes.ts";
 
 const REQUEST_MS = 5_000;
@@ -67,7 +67,7 @@ export async function describeWork(client: Reach, group: string): Promise<Descri
     const bounds = { deadlineMs: REQUEST_MS };
     const latest = client.partitionRequest(topic, partition, listOffsetsMethod, request, bounds);
     const { offset: end } = await latest;
-    const unseen = Math.max(0, end - lane.next);
+    const unseen = await messagesBetween(client, lane, end);
     return { ...lane, end, open: unseen + lane.waiting + lane.delayed + lane.taken };
   }));
   lanes.sort((left, right) =>
@@ -84,6 +84,18 @@ export async function describeWork(client: Reach, group: string): Promise<Descri
 export async function settingsOfWork(client: Reach, group: string): Promise<WorkSettings | null> {
   const found = await orNone(ask(client, homeOf(group), describeWorkMethod, { group }));
   return found?.settings ?? null;
+}
+
+/** Those that were never handed out; offsets that a recovery has left out have none. */
+async function messagesBetween(
+  client: Reach,
+  { topic, partition, next }: WorkLane,
+  end: number,
+): Promise<number> {
+  if (end <= next) return 0;
+  const ranges = await lossesFrom(client, topic, partition, next);
+  const gaps = ranges.map(({ from, to }) => Math.max(0, Math.min(to, end) - Math.max(from, next)));
+  return gaps.reduce((left, gap) => left - gap, end - next);
 }
 
 /** When the oldest message was sent that a group has not done, since 1970; null: none is open. */
