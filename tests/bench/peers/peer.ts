@@ -23,6 +23,8 @@ export interface KafkaSide {
 /** Three running nodes. What a system does not offer is missing. */
 export interface Nodes {
   pids(): readonly number[];
+  /** Of the first node, for loads beside these. */
+  readonly address?: string;
   readonly kafka?: KafkaSide;
   /** Through the system's own client: `perSecond`, `p50Ms`, `p99Ms`, `serverMicros`. */
   publish?(load: QueueLoad): Promise<Figures> | null;

@@ -54,6 +54,7 @@ export const rabbitmq: Peer = {
     const client = new GoClient("rabbitmq", ports, pids);
     return {
       pids: () => pids,
+      address: `127.0.0.1:${ports[0]}`,
       publish: (load) => client.write(load),
       failover: () => client.failover(),
     };
