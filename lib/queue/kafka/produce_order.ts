@@ -21,13 +21,14 @@ export class ProduceOrder {
   ) {}
 
   /**
-   * Calls each of `begin`: all before this returns, unless they take long. The next request is to wait
-   * for {@link unbegun}. Rejects where the connection is closed before.
+   * Calls each of `begin`: all before this returns, unless they take long or come after `first`. The next
+   * request is to wait for {@link unbegun}. Rejects where the connection is closed before.
    */
-  async run(begin: readonly (() => void)[]): Promise<void> {
+  async run(begin: readonly (() => void)[], first: Promise<void> | null = null): Promise<void> {
     const { promise, resolve } = deferred<void>();
     this.unbegun = promise;
     try {
+      if (first !== null) await first;
       const stretch = new Stretch(this.clock, this.leftMs);
       for (const one of begin) {
         if (stretch.leftMs <= 0) await stretch.pause();

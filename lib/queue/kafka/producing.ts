@@ -12,7 +12,7 @@ import { type Handler, type RequestContext, requireRight } from "./dispatcher.ts
 import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import { LargeBatches } from "./large_batches.ts";
-import type { KafkaResponse } from "./messages/mod.ts";
+import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
 import { groupOf, type NamedTopic } from "./topic_ids.ts";
 import { obeyTopic } from "./topic_rules.ts";
@@ -31,12 +31,12 @@ type PartitionResponse = KafkaResponse<
  */
 export function produceHandler(
   host: KafkaHost,
-  configs: Pick<TopicConfigs, "lastKnown">,
+  configs: Pick<TopicConfigs, "lastKnown" | "learn">,
 ): Handler<"Produce"> {
   const batches = new LargeBatches(host.clock);
   return async ({ acks, topicData }, context) => {
     const isKnown = acks === -1 || acks === 0 || acks === 1;
-    // A client that wants no answer may leave at once.
+    // A client that wants no answer may leave at once: nothing holds its batches up.
     const signal = acks === 0 ? null : context.peer.signal;
     const store: Store = (partition, batch) =>
       batches.produce(context.peer, partition, batch, signal);
@@ -50,7 +50,8 @@ export function produceHandler(
         );
       })
     );
-    await context.peer.order.run(begin);
+    const settings = signal === null ? null : configs.learn(servedTopics(host, topicData));
+    await context.peer.order.run(begin, settings);
     if (acks === 0) return null;
     const responses = topics.map(async ({ name, topicId, answers }) => ({
       name,
@@ -59,6 +60,14 @@ export function produceHandler(
     }));
     return { responses: await Promise.all(responses) };
   };
+}
+
+/** Names of those topics of a request that have a replica here. */
+function servedTopics(host: KafkaHost, topics: KafkaRequest<"Produce">["topicData"]): string[] {
+  return topics.flatMap(({ partitionData: [first], ...named }) => {
+    const name = first && findName(host, named, first.index);
+    return name !== undefined && host.served(name, first.index) ? [name] : [];
+  });
 }
 
 type Answer = PartitionResponse | Promise<PartitionResponse>;
@@ -108,14 +117,22 @@ async function append(
   }
 }
 
-/** The name of a topic of which this broker has the partition; throws `not_leader`. */
-export function nameOf(host: KafkaHost, { name, topicId }: NamedTopic, partition: number): string {
+function findName(
+  host: KafkaHost,
+  { name, topicId }: NamedTopic,
+  partition: number,
+): string | undefined {
   if (name !== "") return name;
   const group = groupOf(host.clusterId() ?? "", topicId, partition);
-  const found = group === null ? undefined : host.topicOf(group);
+  return group === null ? undefined : host.topicOf(group);
+}
+
+/** The name of a topic of which this broker has the partition; throws `not_leader`. */
+export function nameOf(host: KafkaHost, named: NamedTopic, partition: number): string {
+  const found = findName(host, named, partition);
   if (found !== undefined) return found;
   const state = `this broker has no replica of partition ${partition}`;
-  throw new TrilogError("not_leader", `Cannot serve topic ${topicId}: ${state}`);
+  throw new TrilogError("not_leader", `Cannot serve topic ${named.topicId}: ${state}`);
 }
 
 /** The replica here; throws `not_leader`: the client then asks again for the leader. */

@@ -1,9 +1,10 @@
 /**
  * What the managers keep of topics' settings. Changes read it anew. Batches are judged by what was known
- * last: that is asked for again, aside, while a topic is in use.
+ * last: that is asked for again, aside, while a topic is in use. Only its first batches wait for the answer.
  */
 
-import { toTrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { within } from "../../base/retry.ts";
 import type { TopicMetadata } from "../protocol/metadata.ts";
 import { AUTO_CREATE, topicOptionsMethod } from "../protocol/topic_options.ts";
 import { givenSettings, type TopicConfig, valueOf } from "./configs.ts";
@@ -14,12 +15,18 @@ type Options = ReadonlyMap<string, string>;
 const ASK_MS = 3_000;
 /** What is older than this is asked for again when it is used. */
 const FRESH_MS = 2_000;
+/** Batches wait so long for settings at most: producing needs no manager. */
+const PATIENCE_MS = 250;
 const NONE: Options = new Map();
 
 export class TopicConfigs {
   private known: ReadonlyMap<string, Options> = new Map();
   private deleted: ReadonlySet<string> = new Set();
   private askedAtMs = -Infinity;
+  /** Topics that were written to since the last pause of all. */
+  private readonly used = new Set<string>();
+  /** What their first batches wait for; null: nothing. */
+  private learning: Promise<void> | null = null;
 
   constructor(private readonly host: Pick<KafkaHost, "clock" | "managers">) {}
 
@@ -36,6 +43,20 @@ export class TopicConfigs {
     await this.ask().catch(() => {});
     const mayReturn = (topic: string) => this.known.get(topic)?.get(AUTO_CREATE) !== "false";
     return missing.filter((topic) => !this.deleted.has(topic) && mayReturn(topic));
+  }
+
+  /** What batches for these topics have to wait for, until their settings are known; null: nothing. */
+  learn(topics: readonly string[]): Promise<void> | null {
+    const { clock } = this.host;
+    if (clock.monotonicMs() - this.askedAtMs > 2 * FRESH_MS) this.used.clear();
+    if (topics.every((topic) => this.used.has(topic))) return this.learning;
+    for (const topic of topics) this.used.add(topic);
+    const late = () => new TrilogError("unavailable", "Cannot read settings: no manager answers");
+    const learning: Promise<void> = within(clock, PATIENCE_MS, this.ask(), late).catch(() => {})
+      .then(() => {
+        if (this.learning === learning) this.learning = null;
+      });
+    return this.learning = learning;
   }
 
   /** A setting as it was known last; null where the topic does not set it. */

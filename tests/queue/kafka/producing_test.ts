@@ -19,3 +19,23 @@ Deno.test("a compacted topic names the messages of a batch that have no key", as
       assertEquals(recordErrors.map(({ batchIndex }) => batchIndex), [1, 3]);
     }));
 });
+
+for (const managers of ["answer", "hang"] as const) {
+  const name = managers === "answer" ? "obeys its settings" : "is stored though no manager answers";
+  Deno.test(`the first batch of a topic ${name}`, async () => {
+    await KafkaWorld.with(1, (world) =>
+      world.client("b1", async (client) => {
+        world.options = [{ topic: "g", options: [{ name: "max.message.bytes", value: "100" }] }];
+        world.managers = managers;
+        const builder = new BatchBuilder();
+        builder.add(null, new Uint8Array(200), Date.now());
+        const topicData = [{
+          name: "g",
+          partitionData: [{ index: 0, records: [builder.finish()] }],
+        }];
+        const { responses } = await client.ask("Produce", 8, { acks: 1, timeoutMs: 1, topicData });
+        const expected = managers === "answer" ? kafkaError.messageTooLarge : kafkaError.none;
+        assertEquals(responses[0].partitionResponses[0].errorCode, expected);
+      }));
+  });
+}

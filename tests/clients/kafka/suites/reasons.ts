@@ -45,9 +45,6 @@ const reasons: Readonly<Record<string, Reasons>> = {
   "librdkafka": {
     [BY_HAND]: ["0081_admin"],
     "It bounds latencies by wall time, which a busy machine exceeds.": ["0055_producer_latency"],
-    "A broker reads a new topic's settings beside the first batches, which keep their times.": [
-      "0052_msg_timestamps",
-    ],
     [NO_USERS]: ["0109_auto_create_topics", "0115_producer_auth", "0119_consumer_auth"],
     [MARKERS]: ["0061_consumer_lag", "0137_barrier_batch_consume"],
     "It wants a leader's epoch back with a committed offset; groups keep none.": [
