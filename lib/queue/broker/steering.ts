@@ -240,7 +240,11 @@ export class Steering {
       for (const action of plan.filter(isQuick)) this.attempt(action);
       finished = true;
       let stretchMs = clock.monotonicMs();
-      for (const action of plan.filter((one) => !isQuick(one)).sort(removalsFirst)) {
+      const slow = plan.filter((one) => !isQuick(one)).sort(removalsFirst)
+        .map((action) => ({ action, meant: hosting.get(action.groupId) }));
+      for (const { action, meant } of slow) {
+        // During a pause another replica may have taken the place of the one that the plan saw.
+        if (hosting.get(action.groupId) !== meant) continue;
         if (!this.attempt(action)) return await this.admit();
         const busyMs = clock.monotonicMs() - stretchMs;
         if (busyMs < STRETCH_MS) continue;
