@@ -72,7 +72,8 @@ Deno.test("producers of Kafka clients go on when the leading broker is killed (-
     const outcomes = names.map((topic) => clients.get(topic)!.produce({ ...load, topic }));
     await eventually("every client to have begun", async () => {
       const { partitions } = await cluster.status();
-      return partitions.every(({ endOffset }) => endOffset > 0) || null;
+      return partitions.every(({ topic, endOffset }) => endOffset > 0 || !names.includes(topic)) ||
+        null;
     });
     const leader = await cluster.leader(names[0]);
     await leader.process.kill();

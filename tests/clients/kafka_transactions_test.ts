@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { walkSync } from "@std/fs";
 import { dirname, join } from "@std/path";
-import { eventually, type Harness, type Running, withHarness } from "../e2e/harness.ts";
+import { eventually, type Harness, type Running, sleep, withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { findPython } from "../programs.ts";
 import { findJavaPrograms } from "./kafka/java.ts";
@@ -105,9 +105,16 @@ test(
       harness,
       "org.apache.kafka.tools.consumer.ConsoleConsumer",
       ...["--bootstrap-server", serversOf(cluster), "--topic", "to", "--from-beginning"],
-      ...["--isolation-level", "read_committed", "--timeout-ms", "10000"],
+      ...["--isolation-level", "read_committed"],
     );
-    await reader.status(START_MS);
+    await eventually(
+      "all are read",
+      () => reader.lines("stdout").length >= count || null,
+      START_MS,
+    );
+    // Time for a message too many to show.
+    await sleep(2_000);
+    await killed(reader);
     assertEquals(new Set(reader.lines("stdout")).size, count);
     assertEquals(reader.lines("stdout").length, count);
   },

@@ -28,10 +28,10 @@ async function starve({ process }: Server, untilMs: number): Promise<number> {
   return longer;
 }
 
-/** Leaders that were elected so far, of the managers and of all partitions. */
+/** Leaders that have replaced others so far: the homes of groups get their first ones at any time. */
 function elections(cluster: QueueCluster): number {
   return cluster.servers.flatMap(({ process }) => process.lines("stderr"))
-    .filter((line) => line.includes("became leader")).length;
+    .filter((line) => line.includes("became leader") && !/\bterm=1\b/.test(line)).length;
 }
 
 Deno.test("servers that run 40 ms of each 400 ms keep their leaders, and nothing is lost", async () => {

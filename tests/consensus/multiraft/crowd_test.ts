@@ -90,7 +90,7 @@ Deno.test("after a kill of all processes each group elects once, and who led bef
   assert(moved.length <= 10, `${moved.length} have another leader`);
 });
 
-Deno.test("a process that starts later and is slower needs one election for each group", async () => {
+Deno.test("a process that starts later and is slower costs each group one term", async () => {
   const crowd = new Crowd(600);
   await crowd.allRest(20_000);
   const [terms, leaders] = [crowd.terms(), crowd.leaders()];
