@@ -1,7 +1,14 @@
 import { assertEquals } from "@std/assert";
 import { Feed } from "./feed.ts";
 import { eventually, type Harness, sleep, withHarness } from "./harness.ts";
-import { describeGroup, disorder, GroupMember, settled, Tally } from "./group_members.ts";
+import {
+  describeGroup,
+  disorder,
+  type Member,
+  memberWithFile,
+  settled,
+  Tally,
+} from "./group_members.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 const PARTITIONS = 12;
@@ -10,8 +17,8 @@ interface Crowd {
   readonly cluster: QueueCluster;
   readonly feeds: readonly Feed[];
   /** All members that ever joined, and the present ones. */
-  readonly all: GroupMember[];
-  readonly present: GroupMember[];
+  readonly all: Member[];
+  readonly present: Member[];
   join(): void;
 }
 
@@ -20,10 +27,10 @@ async function crowd(harness: Harness, ...flags: string[]): Promise<Crowd> {
   const cluster = new QueueCluster(harness);
   await cluster.ready();
   await cluster.createTopic("t", PARTITIONS);
-  const all: GroupMember[] = [];
-  const present: GroupMember[] = [];
+  const all: Member[] = [];
+  const present: Member[] = [];
   const join = () => {
-    const member = new GroupMember(cluster, "t", "g", ...flags);
+    const member = memberWithFile(harness, cluster, "t", "g", ...flags);
     all.push(member);
     present.push(member);
   };

@@ -1,6 +1,7 @@
 /** Members of a consumer group as real processes, and what they printed. */
 
-import { eventually, type Running } from "./harness.ts";
+import { join } from "@std/path";
+import { eventually, type Harness, type Running } from "./harness.ts";
 import type { QueueCluster } from "./queue_cluster.ts";
 
 export interface Printed {
@@ -9,18 +10,18 @@ export interface Printed {
   readonly value: string;
 }
 
+function wordsOf(topic: string, group: string, flags: readonly string[]): string[] {
+  return ["consume", topic, "--group", group, "--follow", "--json", ...flags];
+}
+
 /** A `trilog consume --group` that goes on. */
-export class GroupMember {
-  readonly process: Running;
+export class Member {
   private readonly parsed: Printed[] = [];
 
-  constructor(cluster: QueueCluster, topic: string, group: string, ...flags: string[]) {
-    const args = ["consume", topic, "--group", group, "--follow", "--json", ...flags];
-    this.process = cluster.start(...args);
-  }
+  constructor(readonly process: Running, private readonly lines: () => readonly string[]) {}
 
   get printed(): readonly Printed[] {
-    const lines = this.process.lines("stdout");
+    const lines = this.lines();
     for (let at = this.parsed.length; at < lines.length; at += 1) {
       this.parsed.push(JSON.parse(lines[at]));
     }
@@ -28,7 +29,7 @@ export class GroupMember {
   }
 
   get count(): number {
-    return this.process.lines("stdout").length;
+    return this.lines().length;
   }
 
   /** Ctrl-C: it commits what it has printed and leaves. */
@@ -41,6 +42,36 @@ export class GroupMember {
   private get errors(): string {
     return this.process.text("stderr");
   }
+}
+
+/** One that prints into a pipe. */
+export class GroupMember extends Member {
+  constructor(cluster: QueueCluster, topic: string, group: string, ...flags: string[]) {
+    const process = cluster.start(...wordsOf(topic, group, flags));
+    super(process, () => process.lines("stdout"));
+  }
+}
+
+/** One that prints into a file: what a pipe with a slow reader holds at Ctrl-C comes again. */
+export function memberWithFile(
+  harness: Harness,
+  { bootstrap }: QueueCluster,
+  topic: string,
+  group: string,
+  ...flags: string[]
+): Member {
+  const path = join(harness.temporaryDirectory(), "printed");
+  Deno.writeTextFileSync(path, "");
+  const words = [harness.binary, ...wordsOf(topic, group, flags), "--bootstrap", bootstrap];
+  const process = harness.startCommand("sh", "-c", 'exec "$@" > "$0"', path, ...words);
+  let lines: string[] = [];
+  let readBytes = 0;
+  return new Member(process, () => {
+    const { size } = Deno.statSync(path);
+    if (size > readBytes) lines = Deno.readTextFileSync(path).split("\n").slice(0, -1);
+    readBytes = size;
+    return lines;
+  });
 }
 
 /** The part of `group describe --json` that tests look at. */
