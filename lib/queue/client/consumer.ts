@@ -295,7 +295,7 @@ export class Consumer implements AsyncIterable<Message> {
       const [partition] = this.ready;
       if (partition === undefined || !this.membership.isSure()) {
         if (!this.isFinished()) await this.news();
-        else if (!await this.others.mayGetMore(this.member, this.idleSinceMs)) return null;
+        else if (await this.hasAll()) return null;
         continue;
       }
       const records: readonly BatchRecord[] = partition.take(count);
@@ -306,6 +306,12 @@ export class Consumer implements AsyncIterable<Message> {
       const { topic, partition: number } = partition;
       return { topic, partition: number, records };
     }
+  }
+
+  /** Whether nothing more will come. A partition may come while the others are looked at. */
+  private async hasAll(): Promise<boolean> {
+    if (await this.others.mayGetMore(this.member, this.idleSinceMs)) return false;
+    return this.isFinished();
   }
 
   /** What was handed out last is done, unless the program says that by itself. */

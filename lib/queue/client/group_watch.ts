@@ -4,6 +4,7 @@
  */
 
 import { sleep } from "../../base/clock.ts";
+import { toTrilogError } from "../../base/errors.ts";
 import type { PartitionRequests } from "./access.ts";
 import type { GroupAccess } from "./group_membership.ts";
 import {
@@ -40,13 +41,20 @@ export class GroupWatch {
    * Whether messages may still come to this member, which has none: its newest partitions are on
    * their way, or another member has some with messages left and was not heard since `sinceMs` on
    * this process's clock. It is to be asked again then. A member that lives is heard within a quarter
-   * of its session. False where the coordinator cannot tell.
+   * of its session. Where the coordinator cannot tell, who was waited for is so still.
    */
   async mayGetMore(own: string, sinceMs: number): Promise<boolean> {
-    const found = await this.look(own, sinceMs).catch(() => null);
-    this.awaited = found === null || found === "news" ? null : this.describe(found);
-    if (found !== null) await sleep(this.access.clock, LOOK_EVERY_MS);
-    return found !== null;
+    let mayCome: boolean;
+    try {
+      const found = await this.look(own, sinceMs);
+      this.awaited = found === null || found === "news" ? null : this.describe(found);
+      mayCome = found !== null;
+    } catch (thrown) {
+      if (!toTrilogError(thrown).retryable) this.awaited = null;
+      mayCome = this.awaited !== null;
+    }
+    if (mayCome) await sleep(this.access.clock, LOOK_EVERY_MS);
+    return mayCome;
   }
 
   private async look(own: string, sinceMs: number): Promise<MemberDescription | "news" | null> {

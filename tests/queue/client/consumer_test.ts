@@ -116,6 +116,24 @@ Deno.test("a killed member's partitions move within its session, from what it ha
   await world.end();
 });
 
+Deno.test("who waits for a killed member gets its messages, though the coordinator fails to answer", async () => {
+  const world = await worldWith(1);
+  const victim = world.join(["t"], { sessionTimeoutMs: 20 * second });
+  victim.iterate();
+  await world.pass(second);
+  victim.process.pause();
+  produceToAll(world, 1, 0, 10);
+  const next = world.join(["t"], { until: () => 10 });
+  next.iterate();
+  await world.pass(2 * second);
+  world.loses = (method) => method === "manager.describe_group";
+  await world.pass(8 * second);
+  world.loses = () => false;
+  await world.until("the end", () => next.end !== null);
+  assertEquals([next.end, next.values.length], ["done", 10]);
+  await world.end();
+});
+
 Deno.test("a member paused past its session cannot commit, and returns as another", async () => {
   const world = await worldWith(1);
   produceToAll(world, 1, 0, 10);
