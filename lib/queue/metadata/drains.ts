@@ -5,9 +5,9 @@ import { isValidName, limits } from "../../base/limits.ts";
 import { drainBrokerMethod, removeBrokerMethod } from "../protocol/upkeep.ts";
 import { change } from "./command.ts";
 import { wantReplicas } from "./moves.ts";
-import { countServers, isUsable, least, type Load } from "./placement.ts";
-import type { Broker, MetadataState, MetadataView } from "./state.ts";
-import { placementBrokers } from "./topics.ts";
+import { countServers, least } from "./placement.ts";
+import { type Broker, kindOf, type MetadataState, type MetadataView } from "./state.ts";
+import { usableLoads } from "./topics.ts";
 
 /**
  * Marks a broker as one to be emptied: it gets no new replicas, its leaderships go to other
@@ -92,8 +92,9 @@ function refuseTooFewOthers(state: MetadataView, broker: Broker): void {
 
 function leadElsewhere(state: MetadataState, replicaId: string): void {
   // To count them again for each partition would stop every manager for seconds.
-  const loads: Load[] = placementBrokers(state).filter(isUsable).map((load) => ({ ...load }));
+  const kinds = { messages: usableLoads(state, "messages"), homes: usableLoads(state, "homes") };
   for (const topic of state.sortedTopics()) {
+    const loads = kinds[kindOf(topic)];
     topic.partitions.forEach(({ replicas }, partition) => {
       if (replicas[0] !== replicaId) return;
       const others = loads.filter((load) => replicas.includes(load.replicaId));

@@ -19,7 +19,13 @@ import { isNextRange, nextEpochOffset } from "../protocol/epoch_offsets.ts";
 import { recoverPartitionMethod } from "../protocol/upkeep.ts";
 import { change } from "./command.ts";
 import { existingPartition, mayHold } from "./moves.ts";
-import type { MetadataState, MetadataView, Partition } from "./state.ts";
+import {
+  kindOf,
+  type MetadataState,
+  type MetadataView,
+  type Partition,
+  type PlacedPartition,
+} from "./state.ts";
 import { isUsable, serverOf } from "./placement.ts";
 import { placementBrokers } from "./topics.ts";
 
@@ -36,7 +42,7 @@ export const recover = change({
     const { groupId } = before;
     const endOffset = Math.max(fields.endOffset, before.endOffset);
     const epoch = before.epoch + 1;
-    const replicas = newReplicas(state, before, fields.survivor);
+    const replicas = newReplicas(state, at, fields.survivor);
     state.touch(true);
     state.setPartition(at, {
       ...before,
@@ -113,9 +119,10 @@ function isLost(
 }
 
 /** The survivor, then living brokers, those that had the partition first. */
-function newReplicas(state: MetadataState, partition: Partition, survivor: string): string[] {
+function newReplicas(state: MetadataState, at: PlacedPartition, survivor: string): string[] {
+  const partition = at.topic.partitions[at.partition];
   const { groupId } = partition;
-  const loads = placementBrokers(state).filter(({ replicaId }) =>
+  const loads = placementBrokers(state, kindOf(at.topic)).filter(({ replicaId }) =>
     replicaId !== survivor && mayHold(state, replicaId, groupId)
   );
   const cost = (load: typeof loads[number]) => [

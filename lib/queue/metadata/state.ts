@@ -15,6 +15,7 @@ import type { ConsumerGroup } from "./group_records.ts";
 import type { KafkaGroup } from "./kafka_group_records.ts";
 import { Moments } from "./moments.ts";
 import type { Registration } from "./registration_records.ts";
+import { HOMES_TOPIC } from "../protocol/work.ts";
 
 export const brokerCodec = t.record({
   /** Name that its operator gave it; kept when its identity changes. */
@@ -184,7 +185,7 @@ export interface MetadataView {
   sortedTopics(): Topic[];
   brokerOf(replicaId: string): Broker | undefined;
   partitionOf(groupId: string): PlacedPartition | undefined;
-  loadOf(replicaId: string): BrokerLoad;
+  loadOf(replicaId: string, kind: PartitionKind): BrokerLoad;
   /** How many members a consumer group has, whatever clients they are. */
   memberCount(group: string): number;
   /** See `GroupsView`. */
@@ -220,7 +221,10 @@ export class MetadataState implements MetadataView {
   /** Derived, never stored, as are the fields below. */
   partitionCount = 0;
   /** By replica id. To count them for each of a thousand new topics would stop every manager. */
-  private readonly loads = new Map<string, BrokerLoad>();
+  private readonly loads = {
+    messages: new Map<string, BrokerLoad>(),
+    homes: new Map<string, BrokerLoad>(),
+  };
   private readonly topicNames = new Map<number, string>();
   private readonly brokerIds = new Map<string, string>();
 
@@ -260,8 +264,8 @@ export class MetadataState implements MetadataView {
     this.partitionCount += topic.partitions.length - before.length;
     topic.partitions.forEach((partition, number) => {
       if (partition === before[number]) return;
-      if (number < before.length) this.addLoad(before[number], -1);
-      this.addLoad(partition, 1);
+      if (number < before.length) this.addLoad(topic, before[number], -1);
+      this.addLoad(topic, partition, 1);
     });
     this.topics.set(topic.name, topic);
     this.topicNames.set(topic.number, topic.name);
@@ -276,7 +280,7 @@ export class MetadataState implements MetadataView {
     else this.topicOptions.delete(topic.name);
     for (const partition of topic.partitions) {
       const { groupId } = partition;
-      this.addLoad(partition, -1);
+      this.addLoad(topic, partition, -1);
       this.pinned.delete(groupId);
       this.recoveries.delete(groupId);
     }
@@ -319,8 +323,8 @@ export class MetadataState implements MetadataView {
     return id === undefined ? undefined : this.brokers.get(id);
   }
 
-  loadOf(replicaId: string): BrokerLoad {
-    return this.loads.get(replicaId) ?? { replicas: 0, leaders: 0 };
+  loadOf(replicaId: string, kind: PartitionKind): BrokerLoad {
+    return this.loads[kind].get(replicaId) ?? { replicas: 0, leaders: 0 };
   }
 
   memberCount(group: string): number {
@@ -333,10 +337,11 @@ export class MetadataState implements MetadataView {
     this.kafkaGroups.delete(group);
   }
 
-  private addLoad({ replicas: replicaIds }: Partition, change: 1 | -1): void {
+  private addLoad(topic: Topic, { replicas: replicaIds }: Partition, change: 1 | -1): void {
+    const kind = kindOf(topic);
     replicaIds.forEach((replicaId, place) => {
-      const { replicas, leaders } = this.loadOf(replicaId);
-      this.loads.set(replicaId, {
+      const { replicas, leaders } = this.loadOf(replicaId, kind);
+      this.loads[kind].set(replicaId, {
         replicas: replicas + change,
         leaders: place === 0 ? leaders + change : leaders,
       });
@@ -351,6 +356,16 @@ export class MetadataState implements MetadataView {
     if (topic?.partitions[partition]?.groupId !== groupId) return undefined;
     return { topic, partition };
   }
+}
+
+/**
+ * Each kind is spread over the brokers by itself. Homes of groups cost little: a broker that has many
+ * must get its share of the messages all the same.
+ */
+export type PartitionKind = "messages" | "homes";
+
+export function kindOf({ name }: Pick<Topic, "name">): PartitionKind {
+  return name === HOMES_TOPIC ? "homes" : "messages";
 }
 
 /** Sorts tombstones by broker, then by group. */

@@ -8,15 +8,19 @@ import { change } from "./command.ts";
 import { copiesOf } from "./copies.ts";
 import {
   countServers,
+  isUsable,
   least,
+  type Load,
   type PlacementBroker,
   placePartitions,
   serverOf,
 } from "./placement.ts";
 import {
+  kindOf,
   type MetadataState,
   type MetadataView,
   type Partition,
+  type PartitionKind,
   type Topic,
   type TopicSettings,
 } from "./state.ts";
@@ -43,7 +47,7 @@ export const createTopic = change({
       number,
       createdAtMs: timeMs,
       settings: fields.settings,
-      partitions: newPartitions(state, number, 0, fields.partitions),
+      partitions: newPartitions(state, { name: fields.name, number }, 0, fields.partitions),
     });
   },
 });
@@ -71,7 +75,7 @@ export const alterTopic = change({
       retentionMs: fields.retentionMs ?? topic.settings.retentionMs,
     };
     state.touch(true);
-    const added = newPartitions(state, topic.number, present, wanted - present);
+    const added = newPartitions(state, topic, present, wanted - present);
     state.setTopic({ ...topic, settings, partitions: [...topic.partitions, ...added] });
   },
 });
@@ -95,30 +99,36 @@ export const deleteTopic = change({
 });
 
 /** Replicas and preferred leaders that each broker carries, as `placement.ts` wants it. */
-export function placementBrokers(state: MetadataView): PlacementBroker[] {
+export function placementBrokers(state: MetadataView, kind: PartitionKind): PlacementBroker[] {
   return state.sortedBrokers().map((broker) => ({
     replicaId: broker.replicaId,
     server: serverOf(broker),
     rack: broker.rack,
     alive: broker.alive,
     draining: state.draining.has(broker.id),
-    ...state.loadOf(broker.replicaId),
+    ...state.loadOf(broker.replicaId, kind),
   }));
+}
+
+/** Brokers that may be given something, as copies for a plan to count on. */
+export function usableLoads(state: MetadataView, kind: PartitionKind): Load[] {
+  return placementBrokers(state, kind).filter(isUsable);
 }
 
 function newPartitions(
   state: MetadataState,
-  topicNumber: number,
+  topic: Pick<Topic, "name" | "number">,
   first: number,
   count: number,
 ): Partition[] {
   if (count === 0) return [];
   const copies = copiesOf(state);
+  const brokers = placementBrokers(state, kindOf(topic));
   const placements = copies === 2
-    ? placeOnTwo(state, count)
-    : placePartitions(placementBrokers(state), count, copies);
+    ? placeOnTwo(state, brokers, count)
+    : placePartitions(brokers, count, copies);
   return placements.map((replicas, at) => ({
-    groupId: `p/${topicNumber}/${first + at}`,
+    groupId: `p/${topic.number}/${first + at}`,
     epoch: 1,
     replicas,
     placedVersion: state.placementVersion,
@@ -137,12 +147,16 @@ function newPartitions(
 }
 
 /** All partitions vote on the same of two servers: then the loss of the other stops none of them. */
-function placeOnTwo(state: MetadataView, count: number): string[][] {
+function placeOnTwo(
+  state: MetadataView,
+  brokers: readonly PlacementBroker[],
+  count: number,
+): string[][] {
   const [oldest] = state.sortedBrokers().filter(({ id }) => !state.draining.has(id))
     .sort((left, right) =>
       Number(right.alive) - Number(left.alive) || left.registeredAtMs - right.registeredAtMs
     );
-  const loads = placementBrokers(state).filter(({ draining }) => !draining)
+  const loads = brokers.filter(({ draining }) => !draining)
     .map((broker) => ({ ...broker }));
   const isOldest = ({ server }: PlacementBroker) => server === serverOf(oldest);
   const servers = [loads.filter(isOldest), loads.filter((load) => !isOldest(load))];

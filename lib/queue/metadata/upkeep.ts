@@ -16,10 +16,10 @@ import { hasItsVoters } from "../protocol/voters.ts";
 import { copiesOf } from "./copies.ts";
 import type { Rearrangement } from "./moves.ts";
 import { mayHold, sharesServer } from "./moves.ts";
-import { isUsable, least, type Load, sharedRacks } from "./placement.ts";
+import { least, type Load, sharedRacks } from "./placement.ts";
 import { lostMajority } from "./recoveries.ts";
-import type { MetadataView, Partition } from "./state.ts";
-import { placementBrokers } from "./topics.ts";
+import { kindOf, type MetadataView, type Partition, type PartitionKind } from "./state.ts";
+import { usableLoads } from "./topics.ts";
 
 /**
  * `off`: nothing is moved to even out the load. `auto`: what no operator placed is, while every
@@ -42,6 +42,18 @@ export interface UpkeepWish {
 /** A replica costs files and elections, however small it is. */
 const LEAST_COPY_BYTES = 2 ** 20;
 
+/** Users wait for their messages to be spread, not for the homes of groups. */
+const KINDS: readonly PartitionKind[] = ["messages", "homes"];
+
+/** What the plans of all kinds share. */
+interface Budget {
+  /** Partitions that are on their way. */
+  readonly busy: number;
+  /** Partitions that may still be sent on it. */
+  slots: number;
+  roomBytes: number;
+}
+
 /** What it takes to copy a partition. */
 export function copyBytes(
   groupId: string,
@@ -60,7 +72,23 @@ export function onTheirWay(state: MetadataView): Partition[] {
 
 /** The moves to make now. */
 export function planUpkeep(state: MetadataView, wish: UpkeepWish): Rearrangement[] {
-  return new Planner(state, wish).plan();
+  const busy = onTheirWay(state).length;
+  const budget = {
+    busy,
+    slots: Math.max(0, wish.atOnce - busy),
+    roomBytes: wish.roomBytes ?? Infinity,
+  };
+  const planners = KINDS.map((kind) => new Planner(state, wish, kind, budget));
+  for (const planner of planners) planner.mend();
+  if (mayRebalance(state, wish)) { for (const planner of planners) planner.evenOut(); }
+  return planners.flatMap((planner) => planner.moves());
+}
+
+function mayRebalance(state: MetadataView, { rebalancing }: UpkeepWish): boolean {
+  if (rebalancing !== "auto") return rebalancing === "all";
+  return allPartitions(state).every(({ replicas }) =>
+    replicas.every((id) => state.brokerOf(id)?.alive === true)
+  );
 }
 
 function allPartitions(state: MetadataView): Partition[] {
@@ -83,28 +111,34 @@ class Planner {
   /** Partitions that may be moved to even out the load, by the brokers that have them. */
   private movableOf: ReadonlyMap<string, readonly Partition[]> | null = null;
   private readonly partitions: readonly Partition[];
-  private readonly busy: number;
-  private slots: number;
   private readonly copies: number;
 
-  constructor(private readonly state: MetadataView, private readonly wish: UpkeepWish) {
-    this.loads = placementBrokers(state).filter(isUsable).map((load) => ({ ...load }));
+  constructor(
+    private readonly state: MetadataView,
+    private readonly wish: UpkeepWish,
+    kind: PartitionKind,
+    private readonly budget: Budget,
+  ) {
+    this.loads = usableLoads(state, kind);
     this.loadOf = new Map(this.loads.map((load) => [load.replicaId, load]));
-    this.partitions = allPartitions(state);
-    this.busy = onTheirWay(state).length;
-    this.slots = Math.max(0, wish.atOnce - this.busy);
+    this.partitions = state.sortedTopics().filter((topic) => kindOf(topic) === kind)
+      .flatMap((topic) => topic.partitions);
     this.copies = copiesOf(state);
   }
 
-  plan(): Rearrangement[] {
+  mend(): void {
     for (const partition of this.partitions) this.replaceLost(partition);
     this.addCopies();
-    if (this.mayRebalance()) {
-      this.spreadOverRacks();
-      this.evenOutReplicas();
-      const still = this.busy === 0 && this.moved.size === 0;
-      if (still || this.wish.atOnce === Infinity) this.evenOutLeaders();
-    }
+  }
+
+  evenOut(): void {
+    this.spreadOverRacks();
+    this.evenOutReplicas();
+    const still = this.budget.busy === 0 && this.moved.size === 0;
+    if (still || this.wish.atOnce === Infinity) this.evenOutLeaders();
+  }
+
+  moves(): Rearrangement[] {
     return this.partitions.filter(({ groupId }) => this.moved.has(groupId)).map((partition) => ({
       groupId: partition.groupId,
       placedVersion: partition.placedVersion,
@@ -129,7 +163,7 @@ class Planner {
     );
     if (lost.length === 0 || lostMajority(this.state, partition)) return;
     const settled = isSettled(partition);
-    if (settled && this.slots === 0) return;
+    if (settled && this.budget.slots === 0) return;
     let replicas = partition.replicas;
     for (const id of lost) {
       const target = this.targetFor(partition, replicas, id);
@@ -138,15 +172,14 @@ class Planner {
       else if (replicas.length > this.copies) replicas = replicas.filter((other) => other !== id);
     }
     if (replicas === partition.replicas) return;
-    if (settled) this.slots -= 1;
+    if (settled) this.budget.slots -= 1;
     this.move(partition, this.leadByLiving(replicas));
   }
 
   /** Partitions with too few replicas get those that they lack as soon as there are brokers. */
   private addCopies(): void {
-    let { roomBytes = Infinity } = this.wish;
     for (const partition of this.partitions) {
-      if (roomBytes <= 0) return;
+      if (this.budget.roomBytes <= 0) return;
       const { groupId } = partition;
       const isShort = partition.replicas.length < this.copies && !this.moved.has(groupId);
       if (!isShort || !isSettled(partition) || lostMajority(this.state, partition)) continue;
@@ -158,7 +191,7 @@ class Planner {
       }
       if (replicas.length === partition.replicas.length) continue;
       this.move(partition, replicas);
-      roomBytes -= copyBytes(groupId, this.wish);
+      this.budget.roomBytes -= copyBytes(groupId, this.wish);
     }
   }
 
@@ -200,14 +233,6 @@ class Planner {
     this.moved.set(partition.groupId, replicas);
   }
 
-  private mayRebalance(): boolean {
-    if (this.wish.rebalancing === "all") return true;
-    if (this.wish.rebalancing === "off") return false;
-    return this.partitions.every(({ replicas }) =>
-      replicas.every((id) => this.state.brokerOf(id)?.alive === true)
-    );
-  }
-
   private mayEvenOut(partition: Partition): boolean {
     return isSettled(partition) &&
       (this.wish.rebalancing === "all" || !this.state.pinned.has(partition.groupId)) &&
@@ -221,7 +246,7 @@ class Planner {
   /** Moves replicas that share a rack to brokers in racks that are shared less, one a partition. */
   private spreadOverRacks(): void {
     for (const partition of this.partitions) {
-      if (this.slots === 0) return;
+      if (this.budget.slots === 0) return;
       if (this.moved.has(partition.groupId) || !this.isFull(partition)) continue;
       if (!this.mayEvenOut(partition)) continue;
       // The preferred leader stays where it can.
@@ -229,7 +254,7 @@ class Planner {
         const target = this.freerRack(partition, leaving);
         if (target === null) continue;
         this.move(partition, partition.replicas.map((id) => id === leaving ? target : id));
-        this.slots -= 1;
+        this.budget.slots -= 1;
         break;
       }
     }
@@ -249,7 +274,7 @@ class Planner {
   }
 
   private evenOutReplicas(): void {
-    while (this.slots > 0 && this.evenOutOneReplica()) this.slots -= 1;
+    while (this.budget.slots > 0 && this.evenOutOneReplica()) this.budget.slots -= 1;
   }
 
   /** Moves one replica from a broker with at least two more to the one with fewer. */

@@ -9,9 +9,8 @@ import type {
 } from "../protocol/mod.ts";
 import { isUntilDone } from "../protocol/topic_options.ts";
 import { compactionOf } from "../protocol/compaction.ts";
-import { HOMES_TOPIC } from "../protocol/work.ts";
 import type { Leader, LedPartition } from "./heartbeats.ts";
-import type { Broker, MetadataView, Partition, Topic } from "./state.ts";
+import { type Broker, kindOf, type MetadataView, type Partition, type Topic } from "./state.ts";
 
 /**
  * Topics for clients: all but the homes of groups, or those of the given names that exist; sorted by
@@ -19,7 +18,7 @@ import type { Broker, MetadataView, Partition, Topic } from "./state.ts";
  */
 export function topicsView(state: MetadataView, names: readonly string[] | null): TopicMetadata[] {
   if (names === null) {
-    return state.sortedTopics().filter(({ name }) => name !== HOMES_TOPIC).map(topicView);
+    return state.sortedTopics().filter((topic) => kindOf(topic) === "messages").map(topicView);
   }
   const existing = new Set(names.filter((name) => state.topics.has(name)));
   return [...existing].sort().map((name) => topicView(state.topics.get(name)!));
@@ -134,12 +133,14 @@ function leadersOf(memory: LeaderMemory): (partition: Partition) => string | nul
 
 export function brokerStatuses(state: MetadataView, memory: LeaderMemory): BrokerStatus[] {
   const leaderOf = leadersOf(memory);
-  const led = tally(state, (partition) => {
+  const topics = [...state.topics.values()];
+  const ofMessages = topics.filter((topic) => kindOf(topic) === "messages");
+  const led = tally(ofMessages, (partition) => {
     const leader = leaderOf(partition);
     return leader === null ? [] : [leader];
   });
-  const hosted = tally(state, ({ replicas }) => replicas);
-  const held = tally(state, ({ placed, voters }) => [...placed, ...voters]);
+  const hosted = tally(ofMessages, ({ replicas }) => replicas);
+  const held = tally(topics, ({ placed, voters }) => [...placed, ...voters]);
   return state.sortedBrokers().map((broker) => ({
     ...brokerView(broker),
     lastHeartbeatMs: memory.silentMs(broker.replicaId),
@@ -153,11 +154,11 @@ export function brokerStatuses(state: MetadataView, memory: LeaderMemory): Broke
 
 /** By replica id: how many partitions name it, once each. */
 function tally(
-  { topics }: MetadataView,
+  topics: readonly Topic[],
   idsOf: (partition: Partition) => readonly string[],
 ): Map<string, number> {
   const counts = new Map<string, number>();
-  for (const { partitions } of topics.values()) {
+  for (const { partitions } of topics) {
     for (const partition of partitions) {
       for (const id of new Set(idsOf(partition))) counts.set(id, (counts.get(id) ?? 0) + 1);
     }

@@ -20,10 +20,10 @@ const brokerStatus = t.record({
   alive: t.flag,
   /** Milliseconds since its last heartbeat; null where none came to the answering leader yet. */
   lastHeartbeatMs: t.nullable(t.whole),
-  /** Partitions whose known leader it is, and replicas that are placed on it. */
+  /** Partitions of topics whose known leader it is, and replicas of such that are placed on it. */
   led: t.whole,
   hosted: t.whole,
-  /** Replicas that it may have data of: also those that are on their way elsewhere. */
+  /** Replicas that it may have data of: also of homes, and those on their way elsewhere. */
   held: t.whole,
   /** Whether it is being emptied. */
   draining: t.flag,

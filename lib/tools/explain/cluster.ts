@@ -266,7 +266,7 @@ export function explainBroker(
   const drain = others.length < neededBrokers(status) || outage?.causes.has(id)
     ? null
     : clientCommand(status, `cluster drain ${id}`);
-  const [instead, other] = hosted === 0
+  const [instead, other] = broker.held === 0
     ? ["If it is gone for good", clientCommand(status, `cluster remove ${id}`)]
     : ["To rebuild its replicas on other brokers", drain];
   const said: Partial<Record<BrokerState, Finding>> = {

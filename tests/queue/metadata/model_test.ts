@@ -43,7 +43,11 @@ function checkState(state: MetadataView): void {
   for (const id of current) {
     const replicas = wanted.filter((ids) => ids.includes(id)).length;
     const leaders = wanted.filter(([first]) => first === id).length;
-    assertEquals(state.loadOf(id), { replicas, leaders }, "loads are those of the placements");
+    assertEquals(
+      state.loadOf(id, "messages"),
+      { replicas, leaders },
+      "loads are those of the placements",
+    );
   }
   for (
     const { topic, topicNumber } of [

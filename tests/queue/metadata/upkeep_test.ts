@@ -6,8 +6,9 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { drain } from "../../../lib/queue/metadata/drains.ts";
 import { place, rearrange } from "../../../lib/queue/metadata/moves.ts";
 import { serverOf } from "../../../lib/queue/metadata/placement.ts";
-import type { Partition } from "../../../lib/queue/metadata/state.ts";
+import type { Partition, PartitionKind } from "../../../lib/queue/metadata/state.ts";
 import { onTheirWay, planUpkeep, type UpkeepWish } from "../../../lib/queue/metadata/upkeep.ts";
+import { HOMES, HOMES_TOPIC } from "../../../lib/queue/protocol/work.ts";
 import { type Cluster, clusterOf } from "./fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 
@@ -66,6 +67,19 @@ function loads(cluster: Cluster): Record<string, [number, number]> {
     ]]),
   );
 }
+
+Deno.test("messages are spread evenly, wherever the homes of groups are", () => {
+  const cluster = settled(3, 5);
+  cluster.createTopic(HOMES_TOPIC, HOMES);
+  for (const id of ["b4", "b5"]) cluster.register(id);
+  settle(cluster);
+  carryOut(cluster, auto);
+  const { state } = cluster.machine;
+  const spread = (kind: PartitionKind) =>
+    state.sortedBrokers().map(({ replicaId }) => state.loadOf(replicaId, kind));
+  assertEquals(spread("messages"), Array(5).fill({ replicas: 3, leaders: 1 }));
+  assertEquals(spread("homes").map(({ replicas }) => replicas).sort(), [10, 10, 10, 9, 9]);
+});
 
 Deno.test("where all is even nothing is planned", () => {
   for (const wish of [off, auto, all]) {
