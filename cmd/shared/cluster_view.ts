@@ -7,6 +7,7 @@ import {
   type ClusterState,
   clusterState,
   fewCopies,
+  isOfUsers,
   isSilent,
   neededBrokers,
   partitionRows,
@@ -66,6 +67,13 @@ export function statusLines(
   ];
 }
 
+/** The homes of groups are shown while one of them needs a look. */
+function shownRows(status: ClusterStatus, stale: boolean): ReturnType<typeof partitionRows> {
+  const rows = partitionRows(status, null, stale);
+  const isQuiet = stale || rows.every((row) => isOfUsers(row) || row.state === "ok");
+  return isQuiet ? rows.filter(isOfUsers) : rows;
+}
+
 function shownBrokerState(broker: BrokerStatus, status: ClusterStatus, stale: boolean): string {
   const state = brokerState(broker, status, stale);
   if (state === "slow") return `SLOW (${roundedDuration(broker.commitMs!)} a commit)`;
@@ -75,13 +83,15 @@ function shownBrokerState(broker: BrokerStatus, status: ClusterStatus, stale: bo
 /** The status as one JSON object, brokers by their names. */
 export function statusObject(status: ClusterStatus, stale: boolean, outage: string | null = null) {
   const { brokers, partitions: _, ...rest } = status;
+  const rows = partitionRows(status, null, stale);
   return {
     state: outage === null ? clusterState(status, stale) : "trouble",
     stale,
     outage,
     ...rest,
     brokers: brokers.map((broker) => ({ ...broker, state: brokerState(broker, status, stale) })),
-    partitions: partitionRows(status, null, stale),
+    partitions: rows.filter(isOfUsers),
+    homes: rows.filter((row) => !isOfUsers(row)),
   };
 }
 
@@ -97,7 +107,7 @@ function summary(status: ClusterStatus, stale: boolean): string {
   const parts = stale ? lastKnown(status) : [
     ...managersPart(status.managers),
     brokersPart(status),
-    partitionsPart(partitionRows(status).map(({ state }) => state)),
+    partitionsPart(shownRows(status, false).map(({ state }) => state)),
     ...copiesPart(status),
   ];
   return parts.join("; ");
@@ -108,7 +118,7 @@ function lastKnown({ managers, brokers, partitions }: ClusterStatus): string[] {
     `NO QUORUM of the ${managers.length} managers answers`,
     `the state of ${counted(brokers.length, "broker")} and ` +
     `${
-      counted(partitions.length, "partition")
+      counted(partitions.filter(isOfUsers).length, "partition")
     } is unknown, this is the last state that one manager has`,
   ];
 }
@@ -152,7 +162,7 @@ function copiesPart({ partitions }: ClusterStatus): string[] {
 }
 
 function topicLines(status: ClusterStatus, stale: boolean, width: number): string[] {
-  const rows = partitionRows(status, null, stale);
+  const rows = shownRows(status, stale);
   const topics = [...new Set(rows.map(({ topic }) => topic))];
   if (topics.length === 0) return ["", "no topics yet"];
   const table = topics.map((topic) => {

@@ -12,6 +12,7 @@ import type {
   ClusterStatus,
   PartitionStatus,
 } from "../../../lib/queue/protocol/mod.ts";
+import { HOMES_TOPIC } from "../../../lib/queue/protocol/work.ts";
 import { broker, cluster, manager, partition } from "./status_fixture.ts";
 
 Deno.test("the state of a partition follows from its leader, voters and living brokers", () => {
@@ -64,6 +65,17 @@ Deno.test("the first line says whether all is well", () => {
   assertEquals(first({ brokers: unheard }), unsure);
   const slow = [broker("b1"), broker("b2"), broker("b3", { commitMs: 12_000 })];
   assertEquals(first({ brokers: slow }), "SUSPECT: 1 of 3 brokers SLOW (b3); 1 partition ok");
+});
+
+Deno.test("homes of groups are no partitions of users, and are shown where they need a look", () => {
+  const withHome = (more: Partial<PartitionStatus>) =>
+    cluster({ partitions: [partition({}), partition({ topic: HOMES_TOPIC, ...more })] });
+  assertEquals(statusLines(withHome({}), false, 100), statusLines(cluster(), false, 100));
+  const lines = statusLines(withHome({ leader: null }), false, 100);
+  assertEquals(lines[0], "TROUBLE: 3 brokers alive; 2 partitions: 1 stalled");
+  assertStringIncludes(lines.at(-1)!, HOMES_TOPIC);
+  const { partitions, homes } = statusObject(withHome({}), false);
+  assertEquals([partitions.length, homes.map(({ topic }) => topic)], [1, [HOMES_TOPIC]]);
 });
 
 Deno.test("what has stopped is said before everything else", () => {
