@@ -298,6 +298,14 @@ export class Harness {
     this.closers.push(close);
   }
 
+  /** Writes the standard error of all processes to a file that stays; gives its path. */
+  saveLogs(): string {
+    const path = Deno.makeTempFileSync({ prefix: "trilog-failed-", suffix: ".log" });
+    const logs = this.running.map((one) => `== ${one.args.join(" ")}\n${one.text("stderr")}`);
+    Deno.writeTextFileSync(path, logs.join("\n"));
+    return path;
+  }
+
   async dispose(): Promise<void> {
     await Promise.all(this.running.map((process) => process.dispose()));
     for (const close of this.closers.reverse()) await close();
@@ -316,6 +324,9 @@ export async function withHarness(
   const harness = new Harness(program ?? await binary());
   try {
     await test(harness);
+  } catch (thrown) {
+    console.log(`what the processes logged: ${harness.saveLogs()}`);
+    throw thrown;
   } finally {
     await harness.dispose();
   }
