@@ -1,6 +1,9 @@
 /**
  * The clients of a port: how many there may be, and how much memory they may hold together by frames
  * that they do not finish and answers that they do not read. Peers have places of their own.
+ *
+ * Without a free place, refused connections go first, then unfinished, then idle ones. Memory may
+ * exceed its limit by a sixteenth; then the clients that hold most are dropped.
  */
 
 import { TrilogError } from "../../base/errors.ts";

@@ -8,6 +8,10 @@
  *   read gained nothing: a call of 100 B takes 31 us, a bare exchange of the same bytes 24 us.
  * - A buffer for each read would clear 256 KiB for each small frame, and one overwritten buffer
  *   would force a copy of every payload.
+ *
+ * After its last frame a side half-closes the socket and reads for up to a second, since TCP
+ * discards that frame if bytes are unread. Clients for which more than 64 KiB wait are cut off at
+ * once.
  */
 
 import { InvariantError } from "../../base/assert.ts";

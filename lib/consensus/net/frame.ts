@@ -1,6 +1,6 @@
 /**
  * Frames: a 4-byte big-endian length, then that many bytes of MessagePack. Pure: bytes in, frames
- * out. DESIGN.md has the layout.
+ * out. DESIGN.md has the limits.
  */
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
@@ -29,7 +29,7 @@ const POOLED_BYTES = 32 * 1024 * 1024;
 
 /**
  * Buffers that writes are done with. Fresh memory has to be cleared first, which costs more than
- * the encoding; and a connection that says nothing holds none.
+ * the encoding and halved the throughput; and a connection that says nothing holds none.
  */
 class BufferPool {
   private readonly unused: Uint8Array[] = [];

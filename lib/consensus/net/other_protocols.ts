@@ -3,6 +3,10 @@
  * begins with a letter, TLS with 0x16. All others begin with a length of 4 bytes, of which the first is
  * 0 since no frame has 16 MiB; then comes in our protocol the beginning of a MessagePack array (0x90 to
  * 0x9f), in Kafka's a 0.
+ *
+ * HTTP and Kafka get the socket if they are registered (`Mux.register`); other connections are
+ * closed. A connection that has sent less than five bytes may belong to a slow client, so it has a
+ * minute.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";

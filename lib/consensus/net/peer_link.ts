@@ -1,6 +1,12 @@
 /**
  * The connection from here to one peer: dialled at once, redialled with growing pauses while
  * the peer is wanted. It also decides when the peer's process is most likely dead.
+ *
+ * A link dials a peer's candidates in turn until the right identity answers: the address of
+ * `--peers`, that of the membership, and the one that the peer itself sent when it connected. The
+ * membership's comes first for members that `--peers` does not name, or that have moved. So a test
+ * can put a proxy on every link, all nodes may move at once, and a replica that lags can answer a
+ * leader that its log does not name yet.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";

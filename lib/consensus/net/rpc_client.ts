@@ -2,6 +2,9 @@
  * Remote calls, asking side: one kept connection per address, any number of calls on it at a time.
  * The code of a failure says whether the call may have taken effect: `unavailable` means that the
  * request never left this process; `connection_closed` and `deadline_exceeded` leave it unknown.
+ *
+ * `overloaded` is as certain as `unavailable`, `cancelled` as unknown as `deadline_exceeded`. After
+ * a failed dial, calls fail until a pause is over (20 ms, doubling to 1 s, half of it random).
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";

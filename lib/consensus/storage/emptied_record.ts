@@ -2,6 +2,9 @@
  * The record of entries whose commands are gone: releases emptied those that a later one made up for.
  * One such entry is a record without a payload; several that follow each other are one record, whose
  * payload is their number.
+ *
+ * Index and term stay, so nothing changes for Raft. Two logs may thus differ in the data of an
+ * entry, but only where one has none.
  */
 
 import { viewOf } from "../../base/bytes.ts";

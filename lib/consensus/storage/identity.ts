@@ -6,7 +6,13 @@
  * for a replica that forgets its votes under its old id breaks elections.
  *
  * All of it is one small checksummed file that is replaced as a whole (file_format.ts). A full disk
- * has no room for a second one; DESIGN.md says what is kept in memory then, and why that is safe.
+ * has no room for a second one. Then:
+ * - this start's number is overwritten in `starts` before a peer sees it: two starts with one number
+ *   look like copies
+ * - a founding, a cluster and a new identity are refused: others would count on them
+ * - a peer's start number and a superseded peer are in force in memory, and stored when there is room.
+ *   If the process dies before, it admits an older copy of that peer; every other node that saw the
+ *   later start refuses the copy, which ends it. Raft ignores superseded peers: no membership has them
  *
  * The list of groups is why a directory cannot forget one: a group is named here after its log is
  * durable and before its replica takes part. From then on a missing directory is damage, and is

@@ -1,6 +1,8 @@
 /**
  * A client of the queue. It caches topics and partition leaders, and sends each request to the right
  * server until it is answered.
+ *
+ * A closed client refuses calls for good, so that no loop of retries keeps its program alive.
  */
 
 import type { Clock } from "../../base/clock.ts";

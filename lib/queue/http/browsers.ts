@@ -2,6 +2,9 @@
  * PURE. What a web page in an operator's browser may do. A page of any site can send requests to
  * addresses that only the browser reaches. It cannot choose the headers that are checked here, and
  * programs such as curl send none of them, except for `Host`.
+ *
+ * `Host` must be an address, a name outside public DNS or a known one, and a change needs this
+ * server's origin and JSON. Requests without any sign of a browser are accepted.
  */
 
 import { TrilogError } from "../../base/errors.ts";

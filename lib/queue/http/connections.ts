@@ -1,6 +1,10 @@
 /**
  * Bounds what connections to the HTTP server may hold: their number, also from one address, the
  * requests that wait on each, and answers that are not read.
+ *
+ * A connection with more than 32 waiting requests is closed. One address gets at most half of the
+ * table; when that is full, the longest idle connection is closed. Unread answers hold at most 32
+ * MiB in all.
  */
 
 import { limits } from "../../base/limits.ts";

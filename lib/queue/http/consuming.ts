@@ -3,6 +3,14 @@
  * partitions in turn until one has a message. With a request id the order is a pure function of
  * consumer and id, so that a repeat walks the same way and meets the answers that the partitions
  * remember: an empty one first, then the message.
+ *
+ * One request of a consumer runs at a time, since each partition remembers only the last one. A
+ * manager queues them; between managers the answered ones are counted (the consumer's turn), and a
+ * dequeue takes effect only in the turn that it has read. Overtaken requests get 503 and took
+ * nothing.
+ *
+ * Deleting a consumer marks the registration, deletes the positions, then the registration. A
+ * repeat continues after the last finished step.
  */
 
 import { displayText, textOf } from "../../base/bytes.ts";

@@ -1,4 +1,10 @@
-/** Routes by which the cluster is watched: health of this manager, metrics of all servers. */
+/**
+ * Routes by which the cluster is watched: health of this manager, metrics of all servers.
+ *
+ * `/health` and `/health/ready` return 503 without a quorum of managers within a second. `/metrics`
+ * asks every server and labels its counts with `server` and `role`; a silent one has `trilog_up 0`.
+ * Only a partition's leader reports it, so sums are right.
+ */
 
 import { type Clock, giveWay } from "../../base/clock.ts";
 import {

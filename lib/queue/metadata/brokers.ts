@@ -1,6 +1,10 @@
 /**
  * MACHINE. Commands about brokers: which belong to the cluster, under which identity, and which are
  * dead.
+ *
+ * A broker without its disk registers its name with a new identity. The old one must have been
+ * silent for two heartbeat intervals at the same address, else for `--takeover-after` (one minute),
+ * within one leader's term: two processes with one `--id` do not replace each other in turns.
  */
 
 import * as t from "../../base/codec.ts";

@@ -1,6 +1,9 @@
 /**
  * MACHINE. The parts of a metadata snapshot. Each is canonical: equal states give equal bytes,
  * whatever the order in which they came about.
+ *
+ * Each subject has a versioned section, so a new one changes no stored byte of the others. Unknown
+ * ones are refused, since guessing would make replicas differ.
  */
 
 import * as t from "../../base/codec.ts";

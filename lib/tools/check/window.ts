@@ -6,6 +6,8 @@
  * never, and what lies wholly before the window is replaced by every state that any order of it may
  * lead to. What cannot be relaxed without an order appearing is the window: each of its operations
  * is needed for the contradiction.
+ *
+ * Operations are relaxed, not deleted: without its write, every read of a value is a contradiction.
  */
 
 import type { MemoryMeter } from "./memory_meter.ts";
