@@ -10,14 +10,23 @@
  * All this changes only when a replica campaigns, never which one may win.
  *
  * Who campaigns first in a group that
- * - had a leader before the start: who voted for itself, if another member is open
+ * - had a leader before the start: who voted for itself, if another member is open; a replica that
+ *   heard of that leader before it could vote leaves the campaign to any other
  * - is new: its preferred leader; the others wait for three seconds at least
  * - has lost its leader: one of those left, by the group's name; the others after their own groups
  */
 
 import type { Raft } from "../raft/raft.ts";
-import type { Input, ReplicaId, VoteRequest } from "../raft/types.ts";
+import type { HardState, Input, ReplicaId, VoteRequest } from "../raft/types.ts";
 import { crowdPatienceMs } from "./lateness.ts";
+
+/** In the place of a first leader: another member, but it is not known which. */
+const ANOTHER: ReplicaId = "";
+
+/** Who is to lead first after a start. */
+export function firstLeaderOf({ term, vote }: HardState): ReplicaId | null {
+  return vote ?? (term > 0 ? ANOTHER : null);
+}
 
 /** The part of a replica that decides when it campaigns. */
 export interface Campaigner {
@@ -155,7 +164,8 @@ export class Campaigns<Hosted extends Campaigner> {
 
   /** Another process asked for a vote. */
   asked({ from, last }: VoteRequest, replica: Hosted, nowMs: number): void {
-    this.askedMs.set(from, nowMs);
+    this.askedMs.set(from, nowMs).set(ANOTHER, nowMs);
+    if (replica.firstLeader === ANOTHER) replica.firstLeader = from;
     if (replica.firstLeader !== from) return;
     const own = replica.raft.last;
     // With a shorter log it does not get this vote: there is nothing to wait for.
@@ -208,7 +218,8 @@ export class Campaigns<Hosted extends Campaigner> {
 
   /** Whether a process goes on to campaign for its groups. */
   private isBusy(id: ReplicaId | null, nowMs: number): boolean {
-    const quietMs = nowMs - (this.askedMs.get(id ?? "") ?? -Infinity);
+    if (id === null) return false;
+    const quietMs = nowMs - (this.askedMs.get(id) ?? -Infinity);
     return quietMs < BUSY_TIMEOUTS * this.context.electionTimeoutMs + 2 * this.patienceMs;
   }
 
@@ -221,7 +232,7 @@ export class Campaigns<Hosted extends Campaigner> {
     const timeoutMs = this.context.electionTimeoutMs;
     const longestMs = FOUNDING_TIMEOUTS * timeoutMs;
     const groups = this.context.countGroups();
-    const startMs = raft.vote === null ? longestMs : groups * GROUP_START_MS;
+    const startMs = raft.term === 0 ? longestMs : groups * GROUP_START_MS;
     return this.isBusy(firstLeader, nowMs) ||
       nowMs - awakeSinceMs < Math.min(startMs, longestMs) + this.patienceMs ||
       nowMs - (this.startedMs ?? nowMs) < groups * GROUP_SPREAD_MS;

@@ -33,6 +33,7 @@ import type { LogStore } from "../storage/store.ts";
 import { Acknowledged } from "./acknowledged.ts";
 import { isActivity, isEcho, isVote } from "./activity.ts";
 import { AppliedState } from "./applied_state.ts";
+import { firstLeaderOf } from "./campaigns.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import { Divergence } from "./divergence.ts";
 import { isHiddenBy } from "./rejoin_fence.ts";
@@ -124,7 +125,7 @@ export class Replica {
       context.random,
     );
     const { hardState, last } = recovered;
-    this.firstLeader = hardState.vote;
+    this.firstLeader = firstLeaderOf(hardState);
     const opened = { index: last.index, term: hardState.term };
     this.repair = new Repair(context, this, this.store, this.logger);
     this.questions = new Questions(context, this, new Acknowledged(opened, options.rejoinFence));

@@ -90,6 +90,23 @@ Deno.test("after a kill of all processes each group elects once, and who led bef
   assert(moved.length <= 10, `${moved.length} have another leader`);
 });
 
+Deno.test("after a kill of all processes, who heard of a leader before it could vote leaves it the group", async () => {
+  const crowd = new Crowd(0);
+  const [late, ...first] = crowd.nodes;
+  const groups = Array.from({ length: 300 }, (_, at) => `g${at}`);
+  for (const node of first) for (const group of groups) crowd.open(node, group);
+  await crowd.run(8_000);
+  for (const group of groups) crowd.open(late, group);
+  Object.assign(crowd, { groups });
+  await crowd.allRest(20_000);
+  assert(groups.every((group) => crowd.replica(late, group).raft.vote === null));
+  const [terms, leaders] = [crowd.terms(), crowd.leaders()];
+  for (const node of crowd.nodes) crowd.kill(node);
+  for (const node of crowd.nodes) crowd.restart(node);
+  await crowd.allRest(20_000);
+  assertEquals([sum(crowd.terms()) - sum(terms), crowd.leaders()], [300, leaders]);
+});
+
 Deno.test("a process that starts later and is slower costs each group one term", async () => {
   const crowd = new Crowd(600);
   await crowd.allRest(20_000);
