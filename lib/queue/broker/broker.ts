@@ -74,6 +74,7 @@ import type { ServedPartition } from "./served_partition.ts";
 import { Reports } from "./reports.ts";
 import { Steering } from "./steering.ts";
 import { survey } from "./succession.ts";
+import { UpkeepRounds } from "./upkeep_rounds.ts";
 import { UserCopy } from "./user_copy.ts";
 import { noteFetch } from "./tracing.ts";
 
@@ -103,7 +104,7 @@ export class Broker {
   /** The cluster's, as far as the managers have said. */
   level = FIRST_LEVEL;
   private readonly timers: Timer[] = [];
-  private retainedAtMs = -Infinity;
+  private readonly rounds = new UpkeepRounds();
   private stopping = false;
 
   private constructor(private readonly options: BrokerOptions) {
@@ -488,12 +489,14 @@ export class Broker {
     );
   }
 
-  /** Looks after the retention of all partitions where the last time is `everyMs` ago. */
+  /** Looks after the retention of partitions where the last round is `everyMs` ago. */
   private retain(everyMs: number): void {
     const nowMs = this.clock.monotonicMs();
-    const isDue = nowMs - this.retainedAtMs > everyMs;
-    if (isDue) this.retainedAtMs = nowMs;
-    for (const partition of isDue ? this.hosting.partitions() : this.steering.awake) {
+    const isDue = nowMs - this.rounds.lastMs > everyMs;
+    const partitions = isDue
+      ? this.rounds.next([...this.hosting.partitions()], this.assignments.version, nowMs)
+      : this.steering.awake;
+    for (const partition of partitions) {
       const { home, replica } = partition;
       const isOther = home !== null || !replica.diskFull && this.retention.hasSeen(partition);
       if (!isDue && isOther) continue;

@@ -1,0 +1,23 @@
+import { assertEquals } from "@std/assert";
+import { UpkeepRounds } from "../../../lib/queue/broker/upkeep_rounds.ts";
+
+const resting = (count: number) =>
+  Array.from({ length: count }, () => ({ replica: { quiescent: true, awakeSinceMs: 0 } }));
+
+Deno.test("partitions that rest are looked after a thousand a round, and all after a change", () => {
+  const [rounds, partitions] = [new UpkeepRounds(), resting(3_000)];
+  assertEquals(rounds.next(partitions, 1, 10).length, 3_000);
+  const turns = [20, 30, 40].map((nowMs) => rounds.next(partitions, 1, nowMs));
+  assertEquals(turns.map(({ length }) => length), [1_000, 1_000, 1_000]);
+  assertEquals(new Set(turns.flat()).size, 3_000);
+  assertEquals(rounds.next(partitions, 2, 50).length, 3_000);
+});
+
+Deno.test("a partition that is awake, or woke since the last round, is in the next", () => {
+  const [rounds, partitions] = [new UpkeepRounds(), resting(3_000)];
+  rounds.next(partitions, 1, 10);
+  partitions[0].replica.quiescent = false;
+  partitions[1].replica.awakeSinceMs = 15;
+  const next = rounds.next(partitions, 1, 20);
+  assertEquals([next.length, next[0], next[1]], [1_002, partitions[0], partitions[1]]);
+});
