@@ -18,6 +18,8 @@ import {
 
 /** Time for one request, in milliseconds. */
 const REQUEST_MS = 5_000;
+/** The same for a reset: it may be the first use of groups, for which their homes are made. */
+const RESET_MS = 20_000;
 /** Member name that claims partitions for a reset; members have names of another form. */
 const RESETTER = "reset";
 
@@ -180,18 +182,18 @@ export async function setPositions(
   const { generation, born } = await managers.request(
     reserveGenerationMethod,
     { requestId: client.newRequestId(), group, topic },
-    REQUEST_MS,
+    RESET_MS,
   );
   const claimant = { group, generation, member: RESETTER };
   await Promise.all(targets.map(async ({ partition, offset }) => {
     const claim = { ...claimant, born };
     await client.partitionRequest(topic, partition, claimMethod, claim, {
-      deadlineMs: REQUEST_MS,
+      deadlineMs: RESET_MS,
       group,
     });
     const request = { ...claimant, offset };
     await client.partitionRequest(topic, partition, commitMethod, request, {
-      deadlineMs: REQUEST_MS,
+      deadlineMs: RESET_MS,
     });
   }));
 }
