@@ -89,6 +89,8 @@ export class Campaigns<Hosted extends Campaigner> {
   private readonly tried = new Map<Hosted, number>();
   /** When each process last asked for a vote here. */
   private readonly askedMs = new Map<ReplicaId, number>();
+  /** When a replica was last opened here. */
+  private openedMs = -Infinity;
   /** Where each of those that wait does so. */
   private readonly places = new Map<Hosted, Set<Hosted>>();
   /** The first tick: the replicas of a start are open by then. */
@@ -176,6 +178,20 @@ export class Campaigns<Hosted extends Campaigner> {
     else if (!this.voting.has(replica)) this.wait(replica, this.voting);
   }
 
+  /** A replica was opened here. */
+  opened(nowMs: number): void {
+    this.openedMs = nowMs;
+  }
+
+  /**
+   * Another process speaks in a group that is not here. While groups are being made here, it is ahead
+   * with them, and has not forgotten the others that it is to lead.
+   */
+  heardAhead(from: ReplicaId, nowMs: number): void {
+    const isMaking = nowMs - this.openedMs < FOUNDING_TIMEOUTS * this.context.electionTimeoutMs;
+    if (isMaking) this.askedMs.set(from, nowMs);
+  }
+
   /**
    * A member has opened its replica: the one that is to lead first may win now, and need not wait.
    * Where it asks for votes already, another campaign would only make them void.
@@ -209,11 +225,11 @@ export class Campaigns<Hosted extends Campaigner> {
     return replica;
   }
 
-  /** Among many groups an election takes long, and a second campaign would split its votes. */
+  /** A second campaign would split the votes of an election, which takes long among many groups. */
   private isVoting(replica: Hosted, nowMs: number): boolean {
     const waitedMs = nowMs - (this.tried.get(replica) ?? -Infinity);
-    return waitedMs <
-      this.patienceMs * (this.isBusy(replica.firstLeader, nowMs) ? BUSY_PATIENCE : 1);
+    return waitedMs < LONGEST_TIMEOUTS * this.context.electionTimeoutMs +
+        this.patienceMs * (this.isBusy(replica.firstLeader, nowMs) ? BUSY_PATIENCE : 1);
   }
 
   /** Whether a process goes on to campaign for its groups. */

@@ -136,6 +136,7 @@ export class Host implements PeerHandler {
     const observer = this.events.observer(options.group, options.observer);
     const replica = new Replica(this.context, { ...options, observer });
     this.groups.set(options.group, replica);
+    this.ticker.campaigns.opened(replica.awakeSinceMs);
     this.ticker.activate(replica);
     this.context.markDirty(replica);
     return replica;
@@ -265,6 +266,7 @@ export class Host implements PeerHandler {
     if (replica === undefined) {
       this.refused.unknownGroup += 1;
       if (kind === FrameKind.quiesce) this.sendGone(from, group);
+      if (kind === FrameKind.raft) this.ticker.campaigns.heardAhead(from, nowMs);
       return;
     }
     switch (kind) {
