@@ -46,11 +46,14 @@ export class OffsetCleaning {
     if (this.busy) return;
     this.busy = true;
     const { positions, homes, logger } = this.options;
-    const handOver = async () => {
-      await Promise.all([...this.led()].map((partition) => positions.handOver(partition)));
-    };
-    const prepare = () => this.led().next().done ? Promise.resolve() : positions.prepare();
-    const acts = [prepare, () => this.deleteFormer(), handOver, () => homes.forgetDeleted()];
+    const led = [...this.options.partitions()].filter(({ replica }) => replica.isLeader);
+    const keeping = led.filter(({ machine }) => machine.positionsLeft !== null);
+    const acts = [
+      () => led.length === 0 ? Promise.resolve() : positions.prepare(),
+      () => this.deleteFormer(keeping),
+      () => Promise.all(keeping.map((partition) => positions.handOver(partition))),
+      () => homes.forgetDeleted(),
+    ];
     for (const act of acts) {
       await act().catch((thrown) => {
         logger.debug("could not put positions in order", { reason: toTrilogError(thrown).message });
@@ -59,22 +62,17 @@ export class OffsetCleaning {
     this.busy = false;
   }
 
-  private async deleteFormer(): Promise<void> {
-    const groups = await this.formerGroups();
-    const consumers = await this.unknownConsumers();
-    await Promise.all([...this.kept()].map((kept) => deleteFrom(kept, groups, consumers)));
+  private async deleteFormer(keeping: readonly ServedPartition[]): Promise<void> {
+    const kept = () => [...this.kept(keeping)];
+    const groups = await this.formerGroups(kept());
+    const consumers = await this.unknownConsumers(kept());
+    await Promise.all(kept().map((tables) => deleteFrom(tables, groups, consumers)));
   }
 
-  private *led(): Generator<ServedPartition, void, void> {
-    for (const partition of this.options.partitions()) {
-      if (partition.replica.isLeader) yield partition;
-    }
-  }
-
-  /** In the partitions and in the homes that are led here. */
-  private *kept(): Iterable<KeptTables> {
+  /** In these partitions, and in the homes that are led here. */
+  private *kept(keeping: readonly ServedPartition[]): Iterable<KeptTables> {
     const { positions, homes } = this.options;
-    for (const partition of this.led()) {
+    for (const partition of keeping) {
       const { positionsLeft } = partition.machine;
       if (positionsLeft === null) continue;
       yield {
@@ -88,9 +86,9 @@ export class OffsetCleaning {
   }
 
   /** The oldest and the newest claim of each group are enough: the next round asks again. */
-  private async formerGroups(): Promise<FormerGroups> {
+  private async formerGroups(kept: readonly KeptTables[]): Promise<FormerGroups> {
     const claims = new Map<string, { lowest: number; highest: number }>();
-    for (const { groups } of this.kept()) {
+    for (const { groups } of kept) {
       for (const [group, generation] of groups) {
         const { lowest = generation, highest = generation } = claims.get(group) ?? {};
         claims.set(group, {
@@ -113,9 +111,9 @@ export class OffsetCleaning {
     return { below, invented };
   }
 
-  private async unknownConsumers(): Promise<ReadonlySet<number>> {
+  private async unknownConsumers(kept: readonly KeptTables[]): Promise<ReadonlySet<number>> {
     const stored = new Set<number>();
-    for (const { consumers } of this.kept()) for (const id of consumers) stored.add(id);
+    for (const { consumers } of kept) for (const id of consumers) stored.add(id);
     const unknown = new Set<number>();
     for (const consumers of parts([...stored])) {
       const { managers } = this.options.queue;
