@@ -108,7 +108,7 @@ Deno.test("the servers are shown, and metrics count what happened", async () => 
     }
     // The homes of groups come some seconds after the start, and are shown nowhere here.
     await eventually("the homes of groups", async () => {
-      return (await cluster.status()).partitions.length > 1 || null;
+      return (await cluster.status()).homes.length > 0 || null;
     });
     const writer = await cluster.leadingManager();
     for (const manager of managers) {

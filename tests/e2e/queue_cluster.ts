@@ -214,6 +214,7 @@ export interface ClusterStatus {
     readonly startOffset: number;
     readonly endOffset: number;
   }[];
+  readonly homes: ClusterStatus["partitions"];
 }
 
 /** `count` numbered lines from `first` on. */

@@ -5,8 +5,7 @@ import { assertAllThere, Feed } from "./feed.ts";
 import { eventually, type Harness, withHarness } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
-/** At the first level there are no homes of groups, which would be spread like the topic's partitions. */
-const QUICK = ["--heartbeat-interval", "200ms", "--time-to-dead", "1500ms", "--max-level", "1"];
+const QUICK = ["--heartbeat-interval", "200ms", "--time-to-dead", "1500ms"];
 
 async function started(
   harness: Harness,

@@ -126,9 +126,7 @@ Deno.test("a server with three cores has a broker on each, started again alone; 
     const first = await servers.started(1, "--id", "s", "--cores", "3");
     await alive(["s", "s-2", "s-3"]);
     await cluster.createTopic("t", 6);
-    // The homes of groups come at a time of their own.
-    const own = (await cluster.status()).partitions.filter(({ topic }) => topic === "t");
-    const holders = own.flatMap(({ replicas }) => replicas).sort();
+    const holders = (await cluster.status()).partitions.flatMap(({ replicas }) => replicas).sort();
     assertEquals(holders, ["s", "s", "s-2", "s-2", "s-3", "s-3"]);
     const feed = new Feed(cluster, "t");
     await feed.progress(100);
