@@ -36,7 +36,7 @@ export function produceHandler(
   const batches = new LargeBatches(host.clock);
   return async ({ acks, topicData }, context) => {
     const isKnown = acks === -1 || acks === 0 || acks === 1;
-    // A client that wants no answer may leave at once: nothing holds its batches up.
+    // A client that wants no answer may leave at once: its batches are stored all the same.
     const signal = acks === 0 ? null : context.peer.signal;
     const store: Store = (partition, batch) =>
       batches.produce(context.peer, partition, batch, signal);
@@ -50,8 +50,7 @@ export function produceHandler(
         );
       })
     );
-    const settings = signal === null ? null : configs.learn(servedTopics(host, topicData));
-    await context.peer.order.run(begin, settings);
+    await context.peer.order.run(begin, configs.learn(servedTopics(host, topicData)));
     if (acks === 0) return null;
     const responses = topics.map(async ({ name, topicId, answers }) => ({
       name,

@@ -3,6 +3,7 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { compactionOf } from "../../../lib/queue/protocol/compaction.ts";
+import { eventually } from "../broker/cluster.ts";
 import { KafkaWorld } from "./world.ts";
 
 Deno.test("a compacted topic names the messages of a batch that have no key", async () => {
@@ -39,3 +40,21 @@ for (const managers of ["answer", "hang"] as const) {
       }));
   });
 }
+
+Deno.test("the first batches of a client that wants no answer, and leaves, obey the settings too", async () => {
+  await KafkaWorld.with(1, async (world) => {
+    world.options = [{ topic: "g", options: [{ name: "max.message.bytes", value: "100" }] }];
+    await world.client("b1", async (client) => {
+      for (const [count, bytes] of [[1, 200], [2, 1]]) {
+        const builder = new BatchBuilder();
+        for (let at = 0; at < count; at += 1) builder.add(null, new Uint8Array(bytes), Date.now());
+        const partitionData = [{ index: 0, records: [builder.finish()] }];
+        const topicData = [{ name: "g", partitionData }];
+        await client.send("Produce", 8, { acks: 0, timeoutMs: 1, topicData });
+      }
+    });
+    const { machine } = world.brokers.partition("b1")!;
+    await eventually("the small messages", () => machine.endOffset >= 2 || null);
+    assertEquals(machine.endOffset, 2);
+  });
+});
