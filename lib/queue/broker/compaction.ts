@@ -11,7 +11,7 @@
  * - between two batches: each stands for itself; the next leader begins at the first one
  * - behind the last one, before segments went: each replica drops them when it has restored its state
  * - the majority is lost while a replica that caught up has the log's new start and not all batches yet:
- *   when it goes on alone, it leaves out what it lacks (`succession.ts`)
+ *   a recovery prefers another; when it goes on alone, it leaves out what it lacks (`succession.ts`)
  */
 
 import { type Clock, giveWay } from "../../base/clock.ts";
@@ -61,6 +61,8 @@ export class Compaction {
   readonly totals = { rounds: 0, messages: 0 };
   private running: Promise<void> | null = null;
   private readonly restingUntil = new WeakMap<ServedPartition, number>();
+  /** The entry with the first message that no round has judged: it is read once. */
+  private readonly waiting = new WeakMap<ServedPartition, Pick<Entry, "index" | "timeMs">>();
 
   constructor(private readonly options: CompactionOptions) {}
 
@@ -72,10 +74,12 @@ export class Compaction {
     const { clock, logger } = this.options;
     const settings = partition.compaction();
     const isAtRest = (this.restingUntil.get(partition) ?? 0) > clock.monotonicMs();
-    if (settings === null || this.running !== null || isAtRest || !isDue(partition, settings)) {
-      return;
-    }
-    this.running = this.run(partition, { settings, retentionMs, nowMs }).catch((thrown) => {
+    const { isLeader, diskFull } = partition.replica;
+    if (settings === null || this.running !== null || isAtRest || !isLeader || diskFull) return;
+    const looked = { settings, retentionMs, nowMs };
+    const overdue = this.overdueEntry(partition, looked);
+    if (overdue === null && !isDue(partition, settings)) return;
+    this.running = this.run(partition, looked, overdue).catch((thrown) => {
       const reason = toTrilogError(thrown).message;
       logger.debug("could not compact", { partition: partition.label, reason });
     }).finally(() => this.running = null);
@@ -86,12 +90,33 @@ export class Compaction {
     await this.running;
   }
 
-  private async run(partition: ServedPartition, looked: Looked): Promise<void> {
+  /** The entry whose messages have waited too long for a round; null: there is none. */
+  private overdueEntry(partition: ServedPartition, looked: Looked): number | null {
+    const { machine, replica } = partition;
+    const latestMs = (looked.nowMs ?? 0) - looked.settings.longestLagMs;
+    const first = latestMs > 0 ? machine.locate(machine.places.judgedTo) : null;
+    if (first === null || first.baseOffset >= machine.stableOffset) return null;
+    const { index } = first;
+    if (this.waiting.get(partition)?.index !== index) {
+      const [entry] = replica.readCommitted(index, 1);
+      if (entry?.index !== index) return null;
+      this.waiting.set(partition, { index, timeMs: entry.timeMs });
+    }
+    return this.waiting.get(partition)!.timeMs <= latestMs ? index : null;
+  }
+
+  private async run(
+    partition: ServedPartition,
+    looked: Looked,
+    overdue: number | null,
+  ): Promise<void> {
     const { clock, logger, random } = this.options;
     const { replica } = partition;
     const restFor = (ms: number) => this.restingUntil.set(partition, clock.monotonicMs() + ms);
-    // The level rises before a command.
-    if (replica.level < COMPACTED_SINCE) await replica.propose(encodeCommand({ kind: "stamp" }));
+    // The level rises before a command, and a segment that is old enough ends before one.
+    if (replica.level < COMPACTED_SINCE || (overdue ?? -1) >= newestSegment(partition)) {
+      await replica.propose(encodeCommand({ kind: "stamp" }));
+    }
     if (replica.level < COMPACTED_SINCE) return void restFor(REST_MS);
     await replica.readBarrier();
     logger.debug("compacting", { partition: partition.label });
@@ -111,14 +136,18 @@ export class Compaction {
 
 /** Whether enough of a partition was written since the last round, or that was interrupted. */
 function isDue(partition: ServedPartition, { dirtyPermille }: CompactionSettings): boolean {
-  const { machine, replica } = partition;
-  if (!replica.isLeader || replica.diskFull) return false;
+  const { machine } = partition;
   const { places } = machine;
   if (places.end > places.judgedTo) return true;
-  const newest = replica.store.segmentStarts().at(-1)?.first ?? 0;
+  const newest = newestSegment(partition);
   const hasMore = machine.offsetFrom(newest) > Math.max(places.judgedTo, machine.startOffset);
   const newBytes = machine.sizeBefore(newest);
   return hasMore && newBytes * 1_000 >= dirtyPermille * (newBytes + places.sizeBytes);
+}
+
+/** The first entry of the segment that is being written. */
+function newestSegment({ replica }: ServedPartition): number {
+  return replica.store.segmentStarts().at(-1)?.first ?? 0;
 }
 
 /** One pass over a partition. */
@@ -137,7 +166,7 @@ class Round {
     const { machine, replica } = partition;
     const { places } = machine;
     this.term = replica.raft.term;
-    const newest = replica.store.segmentStarts().at(-1)?.first ?? 0;
+    const newest = newestSegment(partition);
     // Messages behind the first open transaction may be aborted yet.
     this.end = Math.min(Math.max(places.end, machine.offsetFrom(newest)), machine.stableOffset);
     const secret = Uint32Array.from({ length: 4 }, () => random.below(2 ** 32));

@@ -149,8 +149,9 @@ function divideLog(partition: ServedPartition, settings: TopicSettings): void {
     store.segmentSize.retainedBytes = settings.retentionBytes;
     return;
   }
-  const { segmentMs, segmentBytes } = compaction;
-  store.rollAfterMs = Math.max(SHORTEST_ROLL_MS, Math.min(byAgeMs || Infinity, segmentMs));
+  const { segmentMs, segmentBytes, longestLagMs } = compaction;
+  const spanMs = Math.min(byAgeMs || Infinity, segmentMs, longestLagMs);
+  store.rollAfterMs = Math.max(SHORTEST_ROLL_MS, spanMs);
   // What is live is kept.
   const retainedBytes = Math.min(settings.retentionBytes || Infinity, machine.places.sizeBytes);
   store.segmentSize.retainedBytes = Math.max(1, Math.min(retainedBytes, SEGMENTS * segmentBytes));

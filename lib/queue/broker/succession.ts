@@ -78,7 +78,7 @@ function beingRepaired(group: string): TrilogError {
 }
 
 /** What a replica has, known to be committed or not, whether or not its group has a leader. */
-export function survey({ machine, replica, home }: ServedPartition): SurveyAnswer {
+export function survey({ machine, replica, home, compaction }: ServedPartition): SurveyAnswer {
   const { term, last, membership: { voters, outgoing } } = replica.status();
   const everything = new PartitionMachine();
   everything.restore(machine.snapshot());
@@ -96,5 +96,6 @@ export function survey({ machine, replica, home }: ServedPartition): SurveyAnswe
     committedOffset: machine.endOffset,
     endOffset: everything.endOffset,
     quorums: [voters, outgoing].filter((half) => half.length > 0),
+    isPartial: compaction() !== null && everything.lowestIndex < replica.store.firstIndex(),
   };
 }

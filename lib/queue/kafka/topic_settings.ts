@@ -116,7 +116,10 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
   "leader.replication.throttled.replicas": list("", THROTTLED, () => true),
   "local.retention.bytes": long(-2)("-2", NO_TIERS),
   "local.retention.ms": long(-2)("-2", NO_TIERS),
-  "max.compaction.lag.ms": long(1)(FOREVER, "For compacted topics. " + KEPT_ONLY),
+  "max.compaction.lag.ms": long(1)(
+    compactionDefaults["max.compaction.lag.ms"],
+    "A compacted partition is compacted when a message has waited so long for that, however little is new.",
+  ),
   "max.decompressed.message.bytes": {
     ...int(1)(
       String(limits.recordBytes),

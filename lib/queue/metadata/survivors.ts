@@ -17,6 +17,14 @@ export function byCompleteness(left: Survivor, right: Survivor): number {
   return right.lastTerm - left.lastTerm || right.lastIndex - left.lastIndex;
 }
 
+/**
+ * The one to go on with, of survivors in that order. The old messages of a compacted partition are a
+ * table: they weigh more than its last ones.
+ */
+export function bestOf<One extends Survivor>(survivors: readonly One[]): One {
+  return survivors.find(({ isPartial }) => !isPartial) ?? survivors[0];
+}
+
 /** Whether one of them can be elected by the others: then the partition goes on by itself. */
 export function canElect(survivors: readonly Survivor[]): boolean {
   return survivors.some((candidate) =>

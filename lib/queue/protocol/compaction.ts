@@ -8,6 +8,8 @@ export const compactionSettings = t.record({
   dirtyPermille: t.whole,
   /** Messages younger than this stay, and so do those that they supersede. */
   lagMs: t.whole,
+  /** A round is due, too, when a message has waited so long for one. */
+  longestLagMs: t.whole,
   /** How long a message without a value stays at least after it has superseded the others of its key. */
   tombstoneMs: t.whole,
   /** The segment that is being written stays as it is. It ends with this size or age. */
@@ -20,6 +22,7 @@ export type CompactionSettings = t.Decoded<typeof compactionSettings>;
 export const compactionDefaults = {
   "min.cleanable.dirty.ratio": "0.5",
   "min.compaction.lag.ms": "0",
+  "max.compaction.lag.ms": "9223372036854775807",
   "delete.retention.ms": "86400000",
   "segment.bytes": String(64 * 1024 * 1024),
   "segment.ms": "604800000",
@@ -35,6 +38,7 @@ export function compactionOf(options: readonly TopicOption[]): CompactionSetting
   return {
     dirtyPermille: Math.round(numberOf("min.cleanable.dirty.ratio") * 1_000),
     lagMs: numberOf("min.compaction.lag.ms"),
+    longestLagMs: numberOf("max.compaction.lag.ms"),
     tombstoneMs: numberOf("delete.retention.ms"),
     segmentBytes: numberOf("segment.bytes"),
     segmentMs: numberOf("segment.ms"),

@@ -83,6 +83,8 @@ export const surveyMethod = readMethod(
       /** Offset after the last message that it has at all. */
       endOffset: t.whole,
       quorums,
+      /** It was catching up with a compacted log, and lacks some of its oldest messages. */
+      isPartial: t.since(2, t.flag, false),
     }),
     { fields: 4, added: [[]] },
   ),

@@ -14,7 +14,7 @@ import {
   type PartitionStatus,
   recoverPartitionMethod,
 } from "../../queue/protocol/mod.ts";
-import { canElect, membersOf } from "../../queue/metadata/survivors.ts";
+import { bestOf, canElect, membersOf } from "../../queue/metadata/survivors.ts";
 import { type NamedSurvivor, readStuck, survivorsOf } from "../explain/stuck.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { type Ask, newRequestId, serverAsker } from "./managers_client.ts";
@@ -96,7 +96,8 @@ async function withoutMajority(ask: Ask, caller: Caller): Promise<readonly Place
 
 /** Has the managers continue a partition with the survivor that was found. */
 async function goOn(ask: Ask, { topic, partition }: Place, finding: Finding): Promise<void> {
-  const { survivor: { replicaId, quorums }, nextOffset, status: { epoch } } = finding;
+  const { survivor: { replicaId }, survivors: [{ quorums }], nextOffset, status: { epoch } } =
+    finding;
   const requestId = newRequestId();
   const what = { topic, partition, epoch };
   await ask(recoverPartitionMethod, {
@@ -114,7 +115,7 @@ interface Finding {
   readonly members: readonly string[];
   readonly living: readonly string[];
   readonly survivors: readonly NamedSurvivor[];
-  /** The one whose log is the most complete, as Raft compares logs. */
+  /** The one whose log goes on. */
   readonly survivor: NamedSurvivor;
   /** Highest end that is known. */
   readonly endOffset: number;
@@ -150,7 +151,7 @@ async function survey(ask: Ask, caller: Caller, place: Place): Promise<Finding> 
   }
   const ends = [status.endOffset, ...survivors.map((survivor) => survivor.endOffset)];
   const endOffset = Math.max(...ends);
-  const [survivor] = survivors;
+  const survivor = bestOf(survivors);
   const nextOffset = nextEpochOffset(survivor.endOffset, endOffset);
   return { status, members, living, survivors, survivor, endOffset, nextOffset };
 }
@@ -210,6 +211,10 @@ function findingLines(name: string, finding: Finding, recovered: boolean): strin
   return [
     `${name} has lost its majority: of ${members.join(", ")} ${alive} alive`,
     ...have,
+    ...survivors.filter(({ isPartial }) => isPartial)
+      .map(({ broker }) =>
+        `${broker} lacks older messages: it was catching up with a compacted log`
+      ),
     `the managers have a report of ${messagesTo(status.endOffset)}`,
     endOffset === 0
       ? "no message of it is known"

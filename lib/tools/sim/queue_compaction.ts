@@ -20,6 +20,7 @@ const TOMBSTONE_MS = 700;
 export const COMPACTION: CompactionSettings = {
   dirtyPermille: 200,
   lagMs: 0,
+  longestLagMs: Number.MAX_SAFE_INTEGER,
   tombstoneMs: TOMBSTONE_MS,
   segmentBytes: 2 ** 20,
   segmentMs: 1_000,
@@ -75,7 +76,7 @@ export class CompactedMessages {
         const isSame = nameOfRecord(record) === message.name && !message.isGone;
         this.demand(isSame, `a compaction has put something else at ${offset}`);
       } else if (!message.isGone) {
-        const mayGo = offset < start || this.mayGo(offset, timeMs);
+        const mayGo = offset < start || this.mayGo(offset, timeMs, start);
         this.demand(mayGo, `a compaction has removed ${message.name} at ${offset}`);
         message.isGone = true;
       }
@@ -86,10 +87,14 @@ export class CompactedMessages {
     return seen;
   }
 
-  private mayGo(offset: number, timeMs: number): boolean {
+  private mayGo(offset: number, timeMs: number, start: number): boolean {
     const { key, isTombstone } = this.messages[offset];
     if (key === null || this.last.get(key)! > offset) return true;
-    return isTombstone &&
+    // Else an old value would be the key's last one again.
+    const isAlone = this.messages.slice(start, offset).every((one) =>
+      one.key !== key || one.isGone
+    );
+    return isTombstone && isAlone &&
       this.rounds.some((round) => round.to > offset && round.timeMs + TOMBSTONE_MS <= timeMs);
   }
 }

@@ -69,6 +69,23 @@ Deno.test("messages younger than the lag stay, and so do those before them of th
   assertEquals([...world.read().keys()], [1, 2]);
 });
 
+Deno.test("a deleted value goes within the longest lag, though nothing more is written", async () => {
+  const world = new CompactionWorld(new Prng(1));
+  world.settings = { ...settings, dirtyPermille: 999, longestLagMs: 500 };
+  const after = async (waitMs: number) => {
+    world.nowMs += waitMs;
+    await world.compact();
+    return [...world.read().keys()];
+  };
+  world.produce([keyed("a", "1"), keyed("a", "2"), keyed("b", "1")]);
+  assertEquals([await after(499), await after(1)], [[0, 1, 2], [1, 2]]);
+  world.produce([keyed("b", null)]);
+  assertEquals([await after(499), await after(1)], [[1, 2, 3], [1, 3]]);
+  const { logBytes } = world;
+  await after(500);
+  assertEquals(world.logBytes, logBytes, "what was judged asks for no other round");
+});
+
 Deno.test("aborted messages supersede none and go, and an open transaction stays as it is", async () => {
   const world = new CompactionWorld(new Prng(1));
   const one = (producerId: number, key: string, value: string, baseSequence = 0) =>

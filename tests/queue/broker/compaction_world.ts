@@ -14,7 +14,11 @@ import type { Compression } from "../../../lib/queue/batch/compression.ts";
 import { Compaction } from "../../../lib/queue/broker/compaction.ts";
 import { Gathering } from "../../../lib/queue/broker/fetching.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { encodeCommand, type PartitionCommand } from "../../../lib/queue/partition/commands.ts";
+import {
+  decodeCommand,
+  encodeCommand,
+  type PartitionCommand,
+} from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 
 export interface Message {
@@ -25,6 +29,7 @@ export interface Message {
 export const settings = {
   dirtyPermille: 0,
   lagMs: 0,
+  longestLagMs: Number.MAX_SAFE_INTEGER,
   tombstoneMs: 1_000,
   segmentBytes: 2 ** 20,
   segmentMs: 2 ** 30,
@@ -153,6 +158,7 @@ export class CompactionWorld {
       propose: async (command: Uint8Array) => {
         await Promise.resolve();
         if (this.commandsLeft-- <= 0) throw new TrilogError("not_leader", "Cannot write: gone");
+        if (decodeCommand(command).kind === "stamp") this.roll();
         return { answer: this.append(command) };
       },
       store: {

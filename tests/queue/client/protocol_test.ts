@@ -137,6 +137,7 @@ const samples: readonly Sample[] = [
           compaction: {
             dirtyPermille: 500,
             lagMs: 0,
+            longestLagMs: 2,
             tombstoneMs: 1,
             segmentBytes: 2,
             segmentMs: 3,

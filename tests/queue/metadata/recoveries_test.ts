@@ -4,7 +4,7 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { messagesBetween, nextEpochOffset } from "../../../lib/queue/protocol/mod.ts";
 import { aboveAllSeen, recover } from "../../../lib/queue/metadata/recoveries.ts";
-import { canElect, type Survivor } from "../../../lib/queue/metadata/survivors.ts";
+import { bestOf, canElect, type Survivor } from "../../../lib/queue/metadata/survivors.ts";
 import { type Cluster, clusterOf } from "./fixture.ts";
 
 const BEFORE = ["r-b1", "r-b2", "r-b3"];
@@ -76,8 +76,15 @@ Deno.test("a partition two of whose founders lost their disks goes on with the t
 });
 
 function survivor(replicaId: string, lastIndex: number, ...quorums: string[][]): Survivor {
-  return { replicaId, lastTerm: 1, lastIndex, committedOffset: 0, endOffset: 0, quorums };
+  const offsets = { committedOffset: 0, endOffset: 0 };
+  return { replicaId, lastTerm: 1, lastIndex, ...offsets, quorums, isPartial: false };
 }
+
+Deno.test("a log that lacks the old messages of a compacted partition goes on only where no other can", () => {
+  const partial = { ...survivor("r-b1", 9), isPartial: true };
+  assertEquals(bestOf([partial, survivor("r-b2", 8), survivor("r-b3", 7)]).replicaId, "r-b2");
+  assertEquals(bestOf([partial]), partial);
+});
 
 Deno.test("replicas elect one whose log is the most complete among majorities of all its voters", () => {
   assertEquals(canElect([survivor("r-b1", 9, BEFORE)]), false);

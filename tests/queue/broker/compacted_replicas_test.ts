@@ -1,0 +1,65 @@
+/** Compacted partitions on the disks of real brokers. */
+
+import { assertEquals } from "@std/assert";
+import { walkSync } from "@std/fs";
+import { utf8 } from "../../../lib/base/bytes.ts";
+import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
+import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
+import { survey } from "../../../lib/queue/broker/succession.ts";
+import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
+import { compactionOf } from "../../../lib/queue/protocol/mod.ts";
+import { Applier, batchOf } from "../partition/support.ts";
+import { eventually, TestBrokers } from "./cluster.ts";
+
+const NAMES = ["b1", "b2", "b3"];
+const compaction = compactionOf([
+  { name: "cleanup.policy", value: "compact" },
+  { name: "max.compaction.lag.ms", value: "1000" },
+]);
+
+function isOnDisk(directory: string, text: string): boolean {
+  const decoder = new TextDecoder("latin1");
+  return [...walkSync(directory, { includeDirs: false })]
+    .some(({ path }) => decoder.decode(Deno.readFileSync(path)).includes(text));
+}
+
+Deno.test("a superseded value leaves every disk after the longest lag, though nothing more is written", async () => {
+  await TestBrokers.with(3, async (cluster) => {
+    cluster.managers.level = 2;
+    const replicas = cluster.ids(...NAMES);
+    cluster.managers.want("g", { replicas, founders: replicas, compaction });
+    await eventually("all replicas to end their segments by age", () => {
+      const spanOf = (name: string) => cluster.partition(name)?.replica.store.rollAfterMs;
+      return NAMES.every((name) => spanOf(name) === 1_000) || null;
+    });
+    for (const [baseSequence, value] of ["a secret", "no more"].entries()) {
+      const builder = new BatchBuilder();
+      builder.add(utf8("key"), utf8(value), 1);
+      await cluster.deliver(builder.finish({ producerId: 7, producerEpoch: 0, baseSequence }));
+    }
+    for (const name of NAMES) {
+      const has = (text: string) => isOnDisk(cluster.directory(name), text);
+      await eventually(`${name} to drop it`, () => has("no more") && !has("a secret") || null);
+    }
+    const left = await eventually("a leader", () => cluster.messages(cluster.leaders()[0]));
+    assertEquals(left, ["1:no more"]);
+  });
+});
+
+Deno.test("a survey tells of a replica whose compacted log begins behind messages that it needs", () => {
+  const machine = new PartitionMachine();
+  new Applier(machine).data(batchOf(3));
+  const isPartial = (firstIndex: number, settings: typeof compaction) => {
+    const last = { term: 1, index: 1 };
+    const replica = {
+      status: () => ({ term: 1, last, membership: { voters: [], outgoing: [] } }),
+      applied: { meta: { last } },
+      appliedIndex: 1,
+      store: { firstIndex: () => firstIndex, lastIndex: () => 1 },
+    };
+    const partition = { machine, replica, home: null, compaction: () => settings };
+    return survey(partition as unknown as ServedPartition).isPartial;
+  };
+  assertEquals([isPartial(1, compaction), isPartial(2, compaction)], [false, true]);
+  assertEquals(isPartial(2, null), false, "retention has dropped them");
+});
