@@ -200,7 +200,7 @@ export class Copiers {
     return copies;
   }
 
-  /** Whether all that was committed is there; throws `BrokenInvariant` for what must never be. */
+  /** Whether all that was committed is everywhere; throws `BrokenInvariant` for what must never be. */
   private audit(copies: readonly (readonly Copy[])[]): boolean {
     const { committed, aborted } = this.told;
     for (const ofPartition of copies) {
@@ -220,7 +220,10 @@ export class Copiers {
         demand(there === count, `of ${transaction} ${count} are here and ${there} there`);
       }
     }
-    return [first, ...others].every((counts) => [...committed].every((name) => counts.has(name)));
+    // So must one whose program has died without an answer.
+    const all = [first, ...others];
+    const wanted = [...committed, ...all.flatMap((counts) => [...counts.keys()])];
+    return all.every((counts) => wanted.every((name) => counts.has(name)));
   }
 }
 
