@@ -61,7 +61,16 @@ function drawPartition(random: Prng): Uint8Array {
   const commands: readonly PartitionCommand[] = [
     { kind: "claim", group, born: random.below(3), generation, member },
     { kind: "commit", group, generation, member, offset },
-    { kind: "keep_offset", group, born: 0, generation, member, offset, metadata: null },
+    {
+      kind: "keep_offset",
+      group,
+      born: 0,
+      generation,
+      member,
+      offset,
+      metadata: null,
+      leaderEpoch: null,
+    },
     { kind: "delete_group", group, below: generation },
     { kind: "dequeue", consumer, requestId: random.pick([null, "a", "b"]), turn: null },
     { kind: "delete_consumer", consumer },

@@ -73,7 +73,7 @@ export const commit: OffsetHandler<typeof commitMethod> = async (
 /** Keeps an offset of a Kafka client; see `keep_offset` in `partition/commands.ts`. */
 export const keepOffset: OffsetHandler<typeof keepOffsetMethod> = async (
   kept,
-  { group, born, generation, offset, metadata, member },
+  { group, born, generation, offset, metadata, leaderEpoch, member },
 ) => {
   refuseInvented(kept, generation);
   // The state of every replica holds one for each group.
@@ -83,7 +83,7 @@ export const keepOffset: OffsetHandler<typeof keepOffsetMethod> = async (
     throw new TrilogError("invalid_argument", message);
   }
   const claimant = { group, born, generation, member: member || KAFKA_MEMBERS };
-  return await run(kept, { kind: "keep_offset", ...claimant, offset, metadata });
+  return await run(kept, { kind: "keep_offset", ...claimant, offset, metadata, leaderEpoch });
 };
 
 /** Reads an offset for a Kafka client; claims the partition first where it names a generation. */
@@ -98,8 +98,8 @@ export const keptOffset: OffsetHandler<typeof keptOffsetMethod> = async (
     await run(kept, { kind: "claim", group, born, generation, member: KAFKA_MEMBERS });
     fence = await kept.keptBy(group, born);
   }
-  const { offset = null, metadata = null, undecided = false } = fence ?? {};
-  return { offset, metadata, undecided };
+  const { offset = null, metadata = null, undecided = false, leaderEpoch = null } = fence ?? {};
+  return { offset, metadata, undecided, leaderEpoch };
 };
 
 async function run(kept: GroupOffsets, command: PositionCommand): Promise<GroupResult> {

@@ -113,7 +113,8 @@ export class Positions {
     if (!areMoved(partition)) {
       // What fails is tried again at the next look.
       this.prepare().catch(() => {});
-      const { answer } = await partition.replica.propose(encodeCommand(command));
+      const own = command.kind === "keep_offset" ? { ...command, leaderEpoch: null } : command;
+      const { answer } = await partition.replica.propose(encodeCommand(own));
       // Null: the level has risen before it.
       if (answer !== null) return answer;
     }

@@ -123,7 +123,8 @@ class Writer {
       const { partitions, lost } = consumer?.handedOut() ?? NOTHING;
       if (lost !== null) throw lost;
       const offsets = partitions.map(({ topic, partition, groupId, handedOut }) => {
-        return { place: { topic, partition, groupId }, ...handedOut, metadata: null };
+        const place = { topic, partition, groupId };
+        return { place, ...handedOut, metadata: null, leaderEpoch: null };
       });
       await transaction.finish(
         offsets.length === 0 ? null : { group: consumer!.group, offsets },

@@ -122,6 +122,7 @@ const shapes = {
       claim: t.binary,
       offset: t.nullable(t.whole),
       metadata: t.nullable(t.text),
+      leaderEpoch: t.nullable(t.whole),
     })),
   }),
   /** What became of transactions in which the home takes part. */

@@ -18,6 +18,7 @@ const heldOffset = t.record({
   group: t.name,
   offset: t.nullable(t.whole),
   metadata: t.nullable(t.text),
+  leaderEpoch: t.nullable(t.whole),
 });
 export type HeldOffset = t.Decoded<typeof heldOffset>;
 

@@ -227,11 +227,11 @@ export class TransactionKeeper {
 
 function claimed(
   group: string,
-  { place: { groupId }, offset, metadata, born, generation, member }: TransactionalOffset,
+  { place: { groupId }, born, generation, member, ...kept }: TransactionalOffset,
 ): CommandOf<"hold_offsets">["offsets"][number] {
   const claimant = { born, generation, member: member || KAFKA_MEMBERS };
   const claim = encodeClaim({ kind: "claim", group, ...claimant });
-  return { groupId, claim, offset, metadata };
+  return { groupId, claim, ...kept };
 }
 
 /** The refusal in an answer to a claim, as it travels; null: there is none. */

@@ -45,6 +45,8 @@ const shapes = {
     offset: t.nullable(t.whole),
     /** The client's own remark. */
     metadata: t.nullable(t.text),
+    /** Of the last message that the client has read. Only homes keep it. */
+    leaderEpoch: t.since(2, t.nullable(t.whole), null),
   }),
   /**
    * Forgets a group's offset and fence, unless it was claimed in generation `below` or later. The

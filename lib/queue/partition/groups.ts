@@ -18,10 +18,13 @@ interface Fence {
   readonly fresh: boolean;
   /** What a Kafka client remarked on its offset; null for other offsets. */
   readonly metadata: string | null;
+  readonly leaderEpoch: number | null;
 }
 
 /** A committed offset and the generation that claimed the partition last. */
-export type KeptOffset = Pick<Fence, "generation" | "member" | "offset" | "metadata">;
+export type KeptOffset = Omit<Fence, "fresh">;
+
+const NO_REMARKS = { metadata: null, leaderEpoch: null } as const;
 
 export class GroupTable {
   private groups = new Map<string, Fence>();
@@ -50,8 +53,8 @@ export class GroupTable {
   kept(group: string, born: number): KeptOffset | null {
     const fence = this.groups.get(group);
     if (fence === undefined || fence.generation < born) return null;
-    const { generation, member, offset, metadata } = fence;
-    return { generation, member, offset, metadata };
+    const { generation, member, offset, metadata, leaderEpoch } = fence;
+    return { generation, member, offset, metadata, leaderEpoch };
   }
 
   /**
@@ -80,8 +83,8 @@ export class GroupTable {
     }
     const offset = fence?.offset ?? null;
     const fresh = fence?.generation === generation && fence.fresh;
-    const metadata = fence?.metadata ?? null;
-    this.groups.set(group, { generation, member, offset, fresh, metadata });
+    const { metadata, leaderEpoch } = fence ?? NO_REMARKS;
+    this.groups.set(group, { generation, member, offset, fresh, metadata, leaderEpoch });
     return { offset };
   }
 
@@ -108,20 +111,20 @@ export class GroupTable {
     if (fence.fresh && fence.offset !== null && offset < fence.offset) {
       return { offset: fence.offset };
     }
-    this.groups.set(group, { generation, member, offset, fresh: true, metadata: null });
+    this.groups.set(group, { generation, member, offset, fresh: true, ...NO_REMARKS });
     return { offset };
   }
 
   /** Claims and stores whatever offset it is; throws `fenced` as {@link claim} does. */
-  keep({ offset, metadata, ...claimant }: CommandOf<"keep_offset">): GroupResult {
+  keep({ offset, metadata, leaderEpoch, ...claimant }: CommandOf<"keep_offset">): GroupResult {
     this.claim(claimant);
     const { group, generation, member } = claimant;
-    this.groups.set(group, { generation, member, offset, fresh: false, metadata });
+    this.groups.set(group, { generation, member, offset, fresh: false, metadata, leaderEpoch });
     return { offset };
   }
 
   /** An offset that was held back counts now, whoever has claimed the partition since. */
-  settle(group: string, kept: Pick<KeptOffset, "offset" | "metadata">): void {
+  settle(group: string, kept: Pick<KeptOffset, "offset" | "metadata" | "leaderEpoch">): void {
     const fence = this.groups.get(group);
     if (fence !== undefined) this.groups.set(group, { ...fence, ...kept, fresh: false });
   }
@@ -181,6 +184,7 @@ const storedFence = t.record({
   /** Whether the offset was committed in this generation, and so can only rise in it. */
   fresh: t.flag,
   metadata: t.nullable(t.text),
+  leaderEpoch: t.since(2, t.nullable(t.whole), null),
 });
 /** Offsets had no metadata at first. */
 const storedFences = t.list(t.grown(storedFence, { fields: 5, added: [null] }));

@@ -81,6 +81,7 @@ export const positionMethod = readMethod(
       member: t.text,
       offset: t.nullable(t.whole),
       metadata: t.nullable(t.text),
+      leaderEpoch: t.nullable(t.whole),
       /** An open transaction may have moved it on. */
       undecided: t.flag,
     })),

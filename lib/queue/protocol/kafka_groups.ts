@@ -137,6 +137,8 @@ export const keepOffsetMethod = method(
     metadata: t.nullable(t.text),
     /** The member that has the partition; "" where members divide partitions among themselves. */
     member: t.since(2, t.label, ""),
+    /** Of the last message that the client has read. */
+    leaderEpoch: t.since(HOMES_SINCE, t.nullable(t.whole), null),
   }),
   t.record({ offset: t.nullable(t.whole) }),
 );
@@ -150,5 +152,6 @@ export const keptOffsetMethod = readMethod(
     metadata: t.nullable(t.text),
     /** An open transaction may have moved it on. */
     undecided: t.since(HOMES_SINCE, t.flag, false),
+    leaderEpoch: t.since(HOMES_SINCE, t.nullable(t.whole), null),
   }),
 );

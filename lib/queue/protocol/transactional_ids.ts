@@ -82,6 +82,7 @@ const keptOffset = t.record({
   member: t.text,
   offset: t.nullable(t.whole),
   metadata: t.nullable(t.text),
+  leaderEpoch: t.nullable(t.whole),
 });
 export type TransactionalOffset = t.Decoded<typeof keptOffset>;
 

@@ -221,7 +221,15 @@ function transactionMethods(home: { groupId: string; epoch: number }): Guarded[]
   const producer = { producerId: 1, producerEpoch: 0 };
   const own = { ...asking, ...producer, id: "a" };
   const place = { topic: "orders", partition: 0, groupId: "p/1/0" };
-  const kept = { place, born: 0, generation: 1, member: "m", offset: 0, metadata: null };
+  const kept = {
+    place,
+    born: 0,
+    generation: 1,
+    member: "m",
+    offset: 0,
+    metadata: null,
+    leaderEpoch: null,
+  };
   return [
     needs(PRODUCE_ANYWHERE, protocol.beginProducerMethod, {
       ...asking,
@@ -272,6 +280,7 @@ function brokerMethods(partition: { groupId: string; epoch: number }): Guarded[]
       born: 1,
       offset: 0,
       metadata: null,
+      leaderEpoch: null,
       member: "",
     }),
     needs(CONSUME, protocol.keptOffsetMethod, { ...group, born: 1 }),

@@ -130,7 +130,7 @@ Deno.test("attack: a generation that no clean-up can name fences a group for goo
   await TestBrokers.with(1, async (cluster) => {
     await cluster.host("b1");
     const claimant = { ...TARGET, group: "readers", born: 1, generation: Number.MAX_SAFE_INTEGER };
-    const offset = { offset: 0, metadata: null, member: "" };
+    const offset = { offset: 0, metadata: null, leaderEpoch: null, member: "" };
     const codes = [
       await codeOf(cluster.call("b1", claimMethod, { ...claimant, member: "x" })),
       await codeOf(cluster.call("b1", keepOffsetMethod, { ...claimant, ...offset })),

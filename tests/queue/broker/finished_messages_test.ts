@@ -70,7 +70,7 @@ Deno.test("groups and consumers that have come to the topic hold back each of it
   const finished = () => ["p/1/0", "p/1/1", "p/11/0"].map((id) => machine.finishedIn(id));
   assertEquals(finished(), [null, null, null]);
   const offsetOf = (groupId: string, offset: number) => {
-    const claimant = { group: "mail", generation: 2, member: "m", metadata: "" };
+    const claimant = { group: "mail", generation: 2, member: "m", metadata: "", leaderEpoch: null };
     change(groupId, { kind: "keep_offset", ...claimant, born: 1, offset });
   };
   offsetOf("p/1/0", 7);

@@ -59,7 +59,12 @@ Deno.test("attack: a client fills the state of a partition with remarks on offse
   const kept = new Positions(null, () => 1).in(new PartitionWorld().partition);
   const keep = (bytes: number) => {
     const position = { groupId: "g", epoch: 1, group: "group", born: 1, generation: 1, offset: 0 };
-    return keepOffset(kept, { ...position, metadata: "m".repeat(bytes), member: "" });
+    return keepOffset(kept, {
+      ...position,
+      metadata: "m".repeat(bytes),
+      leaderEpoch: null,
+      member: "",
+    });
   };
   assertEquals(await keep(limits.offsetMetadataBytes), { offset: 0 });
   const { code } = await assertRejects(() => keep(limits.offsetMetadataBytes + 1), TrilogError);

@@ -46,7 +46,8 @@ async function fill(cluster: TestBrokers): Promise<void> {
     await ask(commitMethod, { ...claimant, offset: at });
   }
   const kept = { group: "kafka", born: 3, generation: 4, offset: 7, metadata: "a remark" };
-  await ask(keepOffsetMethod, { ...kept, member: "" });
+  // A partition of the first level cannot keep the epoch.
+  await ask(keepOffsetMethod, { ...kept, member: "", leaderEpoch: 2 });
   for (const consumer of [1, 2]) {
     const { offset } = await ask(dequeueMethod, { consumer, requestId: "first", turn: 0 });
     assertEquals(offset, 0);
@@ -76,6 +77,7 @@ async function checkAll(cluster: TestBrokers): Promise<void> {
     offset: 7,
     metadata: "a remark",
     undecided: false,
+    leaderEpoch: null,
   });
   assertEquals(await ask(consumerPositionMethod, { consumer: 1 }), { size: 8, turn: 1 });
   const again = await ask(dequeueMethod, { consumer: 1, requestId: "first", turn: 0 });

@@ -19,7 +19,13 @@ Deno.test("beyond the end a consumer fails, or goes on where its options say", a
       const partition = world.partition("t", 0);
       produceToAll(world, 1, 0, 5);
       const claim = { group: "g", generation: 1, born: 1, member: "kafka" };
-      partition.applier.command({ kind: "keep_offset", ...claim, offset: 50, metadata: null });
+      partition.applier.command({
+        kind: "keep_offset",
+        ...claim,
+        offset: 50,
+        metadata: null,
+        leaderEpoch: null,
+      });
       const beyond = world.join(["t"], { onBehind, until: () => until });
       beyond.iterate();
       await world.pass(second);

@@ -75,7 +75,16 @@ function randomCommand(random: Prng, end: number): PositionCommand {
   return random.pick<PositionCommand>([
     { kind: "claim", group, born: random.below(3), generation, member },
     { kind: "commit", group, generation, member, offset },
-    { kind: "keep_offset", group, born: 0, generation, member, offset, metadata: "a remark" },
+    {
+      kind: "keep_offset",
+      group,
+      born: 0,
+      generation,
+      member,
+      offset,
+      metadata: "a remark",
+      leaderEpoch: null,
+    },
     { kind: "delete_group", group, below: generation },
     { kind: "dequeue", consumer, requestId: `r${random.below(4)}`, turn: null },
     { kind: "dequeue", consumer, requestId: null, turn: random.below(9) },
@@ -131,7 +140,15 @@ Deno.test("a takeover that a change of leader cuts short begins again, and nothi
   const home = new Home();
   const groups = Array.from({ length: 250 }, (_, at) => `g${at}`);
   for (const [at, group] of groups.entries()) {
-    const keep = { group, born: 0, generation: 1, member: "m", offset: at, metadata: null };
+    const keep = {
+      group,
+      born: 0,
+      generation: 1,
+      member: "m",
+      offset: at,
+      metadata: null,
+      leaderEpoch: null,
+    };
     home.partitions[0].command({ kind: "keep_offset", ...keep });
   }
   for (let room = 0; room < 3; room += 1) {
@@ -155,10 +172,10 @@ Deno.test("a takeover that a change of leader cuts short begins again, and nothi
 Deno.test("a home that goes on from an older state has older positions, and takes none over again", async () => {
   const home = new Home();
   const keep = { kind: "keep_offset", group: "g", born: 0, generation: 1, member: "m" } as const;
-  home.partitions[0].command({ ...keep, offset: 1, metadata: null });
-  await home.change(0, { ...keep, offset: 3, metadata: null });
+  home.partitions[0].command({ ...keep, offset: 1, metadata: null, leaderEpoch: null });
+  await home.change(0, { ...keep, offset: 3, metadata: null, leaderEpoch: null });
   const older = home.machine.snapshot();
-  await home.change(0, { ...keep, offset: 7, metadata: null });
+  await home.change(0, { ...keep, offset: 7, metadata: null, leaderEpoch: null });
   home.machine.restore(older);
   await home.elect().know(place(0));
   const { groups } = home.machine.positions.get(place(0).groupId)!;

@@ -303,7 +303,7 @@ Deno.test("offsets of a transaction count when it is committed, whoever has the 
   await inWorld(async (world, home) => {
     const [, ofGroup] = world.homes;
     const hold = (producer: ProducerIdentity, generation: number, offset: number) => {
-      const kept = { born: 1, generation, member: "m", offset, metadata: null };
+      const kept = { born: 1, generation, member: "m", offset, metadata: null, leaderEpoch: null };
       const offsets = [{ place: part(0), ...kept }];
       return world.clock.settle(ofGroup.keeper.hold({ group: "g", ...producer, offsets }));
     };

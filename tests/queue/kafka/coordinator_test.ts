@@ -52,7 +52,12 @@ class Producer {
       ...request,
       topics: [{
         name,
-        partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: "" }],
+        partitions: [{
+          partitionIndex: 0,
+          committedOffset,
+          committedMetadata: "",
+          committedLeaderEpoch: 3,
+        }],
       }],
     });
     return [errorCode, partitions[0].errorCode];
@@ -69,6 +74,23 @@ async function offset(client: RawKafkaClient, requireStable: boolean): Promise<[
   const answer = await client.ask("OffsetFetch", 7, { groupId, topics, requireStable });
   const { errorCode, committedOffset } = answer.topics[0].partitions[0];
   return [errorCode, committedOffset];
+}
+
+async function epochOf(client: RawKafkaClient): Promise<number> {
+  const topics = [{ name, partitionIndexes: [0] }];
+  const answer = await client.ask("OffsetFetch", 7, { groupId, topics });
+  return answer.topics[0].partitions[0].committedLeaderEpoch;
+}
+
+async function commitAlone(client: RawKafkaClient, committedLeaderEpoch: number): Promise<number> {
+  const partition = { partitionIndex: 0, committedOffset: 5, committedMetadata: "" };
+  const { topics } = await client.ask("OffsetCommit", 8, {
+    groupId,
+    memberId: "",
+    generationId: -1,
+    topics: [{ name, partitions: [{ ...partition, committedLeaderEpoch }] }],
+  });
+  return topics[0].partitions[0].errorCode;
 }
 
 async function stateOf(client: RawKafkaClient): Promise<string> {
@@ -99,6 +121,10 @@ Deno.test("a Kafka client's transaction with partitions and offsets of a group",
         return errorCode === none ? found : null;
       };
       assertEquals(await eventually("the offset is stable", stable), 5);
+      assertEquals(await epochOf(client), 3, "the leader's epoch is kept with it");
+      for (const epoch of [4, -1]) {
+        assertEquals([await commitAlone(client, epoch), await epochOf(client)], [none, epoch]);
+      }
 
       assertEquals(await first.addPartition(), none);
       assertEquals(await first.commitOffset(9), [none, none]);

@@ -17,6 +17,7 @@ function started() {
         member: "kafka",
         offset,
         metadata,
+        leaderEpoch: null,
       }))
     );
   const claim = (generation: number, member: string) =>
@@ -38,6 +39,7 @@ Deno.test("the last offset that a Kafka client keeps counts, with its remark", (
     member: "kafka",
     offset: 7,
     metadata: null,
+    leaderEpoch: null,
   });
   assertEquals(machine.keptBy("g", 1)?.offset ?? null, 7);
   assertEquals(keep(3, null), { offset: null });

@@ -80,7 +80,16 @@ function randomPosition(random: Prng, end: number): PartitionCommand {
     { kind: "claim", group, born: 0, generation, member },
     { kind: "commit", group, generation, member, offset },
     { kind: "commit", group, generation, member, offset },
-    { kind: "keep_offset", group, born: 0, generation, member, offset, metadata: "a remark" },
+    {
+      kind: "keep_offset",
+      group,
+      born: 0,
+      generation,
+      member,
+      offset,
+      metadata: "a remark",
+      leaderEpoch: null,
+    },
     { kind: "delete_group", group, below: generation },
     { kind: "dequeue", consumer, requestId: `r${random.below(9)}`, turn: null },
     { kind: "dequeue", consumer, requestId: null, turn: null },
@@ -137,7 +146,10 @@ Deno.test("a large summary comes in parts, and counts when the last one is there
   for (let at = 0; at < groups; at += 1) {
     const claimant = { group: `g${at}`, born: 0, generation: 1, member: "m" };
     const metadata = `${at} `.repeat(50);
-    twins.command({ kind: "keep_offset", ...claimant, offset: at, metadata }, at % 2 === 0);
+    twins.command(
+      { kind: "keep_offset", ...claimant, offset: at, metadata, leaderEpoch: null },
+      at % 2 === 0,
+    );
   }
   const { machine } = twins.whole;
   const parts = summaryOf(machine, twins.whole.index);
@@ -161,7 +173,13 @@ Deno.test("parts of two summaries never make one", () => {
   const twins = new Twins();
   const keep = (at: number, offset: number) => {
     const claimant = { group: `g${at}`, born: 0, generation: 1, member: "m" };
-    twins.command({ kind: "keep_offset", ...claimant, offset, metadata: "a remark ".repeat(20) });
+    twins.command({
+      kind: "keep_offset",
+      ...claimant,
+      offset,
+      metadata: "a remark ".repeat(20),
+      leaderEpoch: null,
+    });
   };
   for (let at = 0; at < 4_000; at += 1) keep(at, 1);
   const { machine } = twins.whole;

@@ -25,6 +25,7 @@ interface FoundTopic {
 interface FetchedPartition {
   readonly partitionIndex: number;
   readonly committedOffset: number;
+  readonly committedLeaderEpoch?: number;
   readonly metadata: string;
   readonly errorCode: number;
 }
@@ -157,7 +158,7 @@ async function readOne(
   { requireStable }: FetchContext,
 ): Promise<FetchedPartition> {
   try {
-    const { offset, metadata, undecided } = await queue.partitionRequest(
+    const { offset, metadata, undecided, leaderEpoch } = await queue.partitionRequest(
       topic,
       partitionIndex,
       keptOffsetMethod,
@@ -173,6 +174,7 @@ async function readOne(
     return {
       partitionIndex,
       committedOffset: offset,
+      committedLeaderEpoch: leaderEpoch ?? -1,
       metadata: remark,
       errorCode: kafkaError.none,
     };

@@ -39,6 +39,8 @@ export interface GroupsHost {
   /** Makes ids that are never made again. */
   readonly newRequestId: () => string;
   readonly topicIds: TopicIds;
+  /** See `KafkaHost`. */
+  readonly level?: () => number;
   /** This broker, and all that live; rejects while they are not known. */
   nodes(): Promise<{ readonly self: CoordinatorNode; readonly alive: readonly LivingNode[] }>;
 }

@@ -3,7 +3,9 @@
 import { utf8 } from "../../../base/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
+import type { KeptOffset } from "../../partition/groups.ts";
 import {
+  HOMES_SINCE,
   kafkaHeartbeatMethod,
   keepOffsetMethod,
   listOffsetsMethod,
@@ -69,10 +71,11 @@ export function offsetCommitHandler(
             const { partitionIndex, committedOffset, committedMetadata: metadata } = partition;
             const isOffset = committedOffset >= 0 || committedOffset === EARLIEST;
             const offset = isOffset ? committedOffset : null;
+            const kept = { offset, metadata, leaderEpoch: leaderEpochOf(host, partition) };
             const own = typeof standing === "function" ? standing(name, partitionIndex) : standing;
             const errorCode = utf8(metadata ?? "").length > limits.offsetMetadataBytes
               ? kafkaError.offsetMetadataTooLarge
-              : await keep(queue, groupId, own, name, partitionIndex, { offset, metadata });
+              : await keep(queue, groupId, own, name, partitionIndex, kept);
             return { partitionIndex, errorCode };
           }),
         };
@@ -86,6 +89,15 @@ export function offsetCommitHandler(
     });
     return { topics: await underNames(host.topicIds, topics, commit, refuse) };
   };
+}
+
+/** Null where the client names none, or brokers of an earlier release may be asked to keep it. */
+export function leaderEpochOf(
+  { level }: GroupsHost,
+  { committedLeaderEpoch }: { readonly committedLeaderEpoch: number },
+): number | null {
+  const isKept = (level?.() ?? HOMES_SINCE) >= HOMES_SINCE;
+  return isKept && committedLeaderEpoch >= 0 ? committedLeaderEpoch : null;
 }
 
 /**
@@ -193,7 +205,7 @@ async function keep(
   standing: Standing,
   topic: string,
   partition: number,
-  kept: { readonly offset: number | null; readonly metadata: string | null },
+  kept: Pick<KeptOffset, "offset" | "metadata" | "leaderEpoch">,
 ): Promise<KafkaErrorCode> {
   if ("errorCode" in standing) return standing.errorCode;
   const { generation, born, member = "" } = standing;
@@ -206,7 +218,7 @@ async function keep(
       });
       ({ offset } = await answer);
     }
-    const request = { group, generation, born, metadata: kept.metadata, offset, member };
+    const request = { group, generation, born, ...kept, offset, member };
     await queue.partitionRequest(topic, partition, keepOffsetMethod, request, {
       deadlineMs: REQUEST_MS,
       group,
@@ -247,7 +259,7 @@ export function offsetDeleteHandler(host: GroupsHost): Handler<"OffsetDelete"> {
       errorCode: kafkaError.none,
       topics: await forParts(stretch, topics, async ({ name, partitions }) => {
         const standing = await standingFor(name);
-        const nothing = { offset: null, metadata: null };
+        const nothing = { offset: null, metadata: null, leaderEpoch: null };
         return {
           name,
           partitions: await forParts(stretch, partitions, async ({ partitionIndex }) => ({

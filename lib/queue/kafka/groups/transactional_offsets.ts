@@ -12,7 +12,7 @@ import type { KafkaRequest } from "../messages/mod.ts";
 import { transactionErrorOf } from "../transaction_errors.ts";
 import type { ConsumerMembers } from "./consumers.ts";
 import { type GroupsHost, homesOf, isGroupName, mayConsume, REQUEST_MS, viewOf } from "./host.ts";
-import { partitionError, reserve, type Standings, standingsOf } from "./offsets.ts";
+import { leaderEpochOf, partitionError, reserve, type Standings, standingsOf } from "./offsets.ts";
 import type { MemberRights } from "./rights.ts";
 
 type Request = KafkaRequest<"TxnOffsetCommit">;
@@ -64,7 +64,8 @@ async function askedOf(
   try {
     const standings = common ?? await standingOfAny(host, group, topic);
     const places = (await host.queue.topic(topic)).partitions;
-    return partitions.map(({ partitionIndex, committedOffset, committedMetadata: metadata }) => {
+    return partitions.map((partition) => {
+      const { partitionIndex, committedOffset, committedMetadata: metadata } = partition;
       const own = typeof standings === "function" ? standings(topic, partitionIndex) : standings;
       const groupId = places[partitionIndex]?.groupId;
       const isLong = utf8(metadata ?? "").length > limits.offsetMetadataBytes;
@@ -81,9 +82,10 @@ async function askedOf(
       const { generation, born, member = "" } = own;
       const place = { topic, partition: partitionIndex, groupId };
       const offset = committedOffset < 0 ? null : committedOffset;
+      const leaderEpoch = leaderEpochOf(host, partition);
       return {
         partitionIndex,
-        offset: { place, born, generation, member, offset, metadata },
+        offset: { place, born, generation, member, offset, metadata, leaderEpoch },
         errorCode,
       };
     });
