@@ -3,8 +3,9 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { settled } from "../e2e/group_members.ts";
-import { eventually, freePort, type Harness, type Running, withHarness } from "../e2e/harness.ts";
-import { QueueCluster } from "../e2e/queue_cluster.ts";
+import { eventually, type Harness, type Running, withHarness } from "../e2e/harness.ts";
+import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
+import { Connect } from "./kafka/connect.ts";
 import { findJavaPrograms } from "./kafka/java.ts";
 
 /** A Java program takes its time to start on a busy machine. */
@@ -55,63 +56,23 @@ test("Kafka Streams counts words and windows, and restores its state", async (ha
 test(
   "Kafka Connect moves lines from file to file, and goes on after kill -9",
   async (harness, cluster) => {
-    const directory = harness.temporaryDirectory();
-    const rest = `http://127.0.0.1:${freePort()}`;
-    const [from, to, properties] = ["from", "to", "worker.properties"].map((name) =>
-      join(directory, name)
-    );
-    const converter = "org.apache.kafka.connect.storage.StringConverter";
-    const topics = ["config", "offset", "status"].flatMap((kind) => [
-      `${kind}.storage.topic=connect-${kind}`,
-      // As in Kafka's own example.
-      `${kind}.storage.replication.factor=1`,
-    ]);
-    const settings = [
-      `bootstrap.servers=${cluster.brokers.map(({ address }) => address).join(",")}`,
-      "group.id=connect",
-      `key.converter=${converter}`,
-      `value.converter=${converter}`,
-      "offset.flush.interval.ms=500",
-      `listeners=${rest}`,
-      ...topics,
-    ];
-    Deno.writeTextFileSync(properties, settings.join("\n"));
-    const work = () =>
-      start(harness, "org.apache.kafka.connect.cli.ConnectDistributed", properties);
-    const ask = async (method: string, path: string, config?: object) => {
-      const headers = { "content-type": "application/json" };
-      const body = config === undefined ? null : JSON.stringify(config);
-      const response = await fetch(`${rest}/connectors${path}`, { method, headers, body });
-      const text = await response.text();
-      if (!response.ok) throw new Error(`${response.status}: ${text}`);
-      return text;
-    };
+    const servers = cluster.brokers.map(({ address }) => address).join(",");
+    const connect = new Connect(harness, java!, servers);
     const lines = async (count: number) => {
-      const seen = () => {
-        const read = new Set(Deno.readTextFileSync(to).trimEnd().split("\n"));
-        return read.size === count ? [...read] : null;
-      };
-      const expected = Array.from({ length: count }, (_, at) => `line ${at}`);
-      assertEquals(await eventually(`${count} lines`, seen, START_MS), expected);
+      await eventually(`${count} lines`, () => connect.arrived.length >= count || null, START_MS);
+      assertEquals(connect.arrived.sort(), numberedLines(0, count).sort());
     };
-    const add = (first: number, end: number) => {
-      const added = Array.from({ length: end - first }, (_, at) => `line ${first + at}\n`);
-      Deno.writeTextFileSync(from, added.join(""), { append: true });
-    };
-
-    const worker = work();
-    add(0, 10);
-    const source = { "connector.class": "LinesSource", file: from, topic: "piped" };
-    await eventually("the worker", () => ask("PUT", "/source/config", source), START_MS);
-    await ask("PUT", "/sink/config", { "connector.class": "LinesSink", file: to, topics: "piped" });
+    const worker = connect.startWorker();
+    connect.add(numberedLines(0, 10));
+    await connect.addConnectors();
     await lines(10);
     await eventually("its offset", async () => {
-      return (await ask("GET", "/source/offsets")).includes('"line":10') || null;
-    });
+      return (await connect.ask("GET", "/source/offsets")).includes('"line":10') || null;
+    }, START_MS);
     await worker.kill();
     await cluster.brokers[0].process.kill();
-    add(10, 20);
-    work();
+    connect.add(numberedLines(10, 10));
+    connect.startWorker();
     await lines(20);
   },
 );

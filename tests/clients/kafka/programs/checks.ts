@@ -2,39 +2,15 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, type Running, withHarness } from "../../../e2e/harness.ts";
-import { numberedLines, QueueCluster } from "../../../e2e/queue_cluster.ts";
+import { eventually, type Running } from "../../../e2e/harness.ts";
+import { numberedLines } from "../../../e2e/queue_cluster.ts";
 import { findJavaPrograms } from "../java.ts";
+import { PATIENCE_MS, test } from "./scene.ts";
 
-const PATIENCE_MS = 120_000;
 const PLATFORMATIC = "npm:@platformatic/kafka@2.15.0";
 
 const java = await findJavaPrograms();
 const spring = await findJavaPrograms("spring");
-
-interface Scene {
-  readonly harness: Harness;
-  readonly cluster: QueueCluster;
-  readonly servers: string;
-  readonly start: (...words: readonly string[]) => Running;
-  readonly produce: (topic: string, lines: readonly string[]) => Promise<unknown>;
-}
-
-function test(name: string, needed: unknown, run: (scene: Scene) => Promise<void>): void {
-  const fn = () =>
-    withHarness(async (harness) => {
-      const cluster = new QueueCluster(harness, { managers: 1 });
-      await cluster.ready();
-      await run({
-        harness,
-        cluster,
-        servers: cluster.brokers.map(({ address }) => address).join(","),
-        start: (program, ...args) => harness.startCommand(program, ...args),
-        produce: (topic, lines) => cluster.done(["produce", topic], lines.join("\n") + "\n"),
-      });
-    });
-  Deno.test({ name, ignore: needed === null, fn });
-}
 
 /** Waits until each of `wanted` is among what the programs have printed; gives all of that. */
 async function printed(programs: readonly Running[], wanted: readonly string[]): Promise<string[]> {

@@ -64,14 +64,20 @@ function ofSuite(name: SuiteName, client: string, more = ""): Row {
 }
 
 const [JAVA, ONCE] = ["kafka_java_test.ts", "kafka_transactions_test.ts"];
-const CHECKS = "kafka/programs/checks.ts";
+const [CHECKS, KILLS] = ["kafka/programs/checks.ts", "kafka/programs/kills.ts"];
 
 const rows: Readonly<Record<string, Row>> = {
   "tools": tested("the 29 tools above, of 31", "tools", "kafka_tools_test.ts"),
-  "streams": tested("Streams: windows, lost state, `exactly_once_v2`", "Streams", JAVA, ONCE),
-  "connect": tested("Connect, distributed; its worker killed", "Connect", JAVA),
+  "streams": tested(
+    "Streams: windows, lost state, `exactly_once_v2`",
+    "Streams",
+    JAVA,
+    ONCE,
+    KILLS,
+  ),
+  "connect": tested("Connect as shipped, and exactly once; worker killed", "Connect", JAVA, KILLS),
   "spring": tested("Spring Boot 4.2: `TopicBuilder`, retry topics", "Spring", CHECKS),
-  "flink": tested("Flink 2.2: exactly-once sink", "Flink", ONCE),
+  "flink": tested("Flink 2.2: exactly-once sink", "Flink", ONCE, KILLS),
   "share": tested("`KafkaShareConsumer`", "KafkaShareConsumer", CHECKS),
   "consumer": tested("`group.protocol=consumer`, patterns", "servers divide|RE2", JAVA, CHECKS),
   "platformatic": tested("@platformatic/kafka 2.15", "platformatic", CHECKS),

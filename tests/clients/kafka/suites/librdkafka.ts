@@ -13,7 +13,8 @@ const SOURCES = join(ROOT, "package/deps/librdkafka");
 const TESTS = join(SOURCES, "tests");
 /** Most of them wait for timeouts. */
 const AT_ONCE = 16;
-const LONGEST_MS = 900_000;
+/** What the longest allows itself. */
+const LONGEST_MS = 1_500_000;
 
 async function build(): Promise<void> {
   if (await findJavaPrograms() === null) throw new Error("Cannot fetch Kafka's tools: see above");

@@ -1,0 +1,30 @@
+/** A test of a program on a cluster of its own; skipped where the program cannot be had. */
+
+import { type Harness, type Running, withHarness } from "../../../e2e/harness.ts";
+import { QueueCluster } from "../../../e2e/queue_cluster.ts";
+
+export const PATIENCE_MS = 120_000;
+
+interface Scene {
+  readonly harness: Harness;
+  readonly cluster: QueueCluster;
+  readonly servers: string;
+  readonly start: (...words: readonly string[]) => Running;
+  readonly produce: (topic: string, lines: readonly string[]) => Promise<unknown>;
+}
+
+export function test(name: string, needed: unknown, run: (scene: Scene) => Promise<void>): void {
+  const fn = () =>
+    withHarness(async (harness) => {
+      const cluster = new QueueCluster(harness, { managers: 1 });
+      await cluster.ready();
+      await run({
+        harness,
+        cluster,
+        servers: cluster.brokers.map(({ address }) => address).join(","),
+        start: (program, ...args) => harness.startCommand(program, ...args),
+        produce: (topic, lines) => cluster.done(["produce", topic], lines.join("\n") + "\n"),
+      });
+    });
+  Deno.test({ name, ignore: needed === null, fn });
+}
