@@ -63,6 +63,7 @@ export const GROUP_WINDOWS: readonly TestedList[] = [
       ["the topic", TRANSACTIONS, "a deleted topic counts as closed"],
       ["a member of the group", TRANSACTIONS, "offsets of a transaction count when"],
       ["a home, recovered", TRANSACTIONS, "a home that was recovered with loss"],
+      ["the end of held offsets", TRANSACTIONS, "offsets whose end a recovery has taken"],
     ],
   },
   {

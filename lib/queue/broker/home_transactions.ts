@@ -136,11 +136,11 @@ export function newTransactionKeeper({ home, term, isOver, positions, queue }: {
       const { topic, partition } = place;
       return queue.partitionRequest(topic, partition, closeTransactionsMethod, { ended }, bounds);
     },
-    async takesPart(producer) {
+    async outcomeOf(producer) {
       const request = { ...producer, place: { topic, partition, groupId } };
       const coordinator = producer.producerId % HOMES;
       const bounds = { deadlineMs };
-      return (await askHome(queue, coordinator, takesPartMethod, request, bounds, [])).open;
+      return (await askHome(queue, coordinator, takesPartMethod, request, bounds, [])).ended;
     },
   });
 }

@@ -44,6 +44,11 @@ export class HeldOffsets {
     return this.decisions.get(producerId)?.decision ?? null;
   }
 
+  /** Those whose offsets are held. */
+  get producers(): ProducerIdentity[] {
+    return [...this.held].map(([producerId, { producerEpoch }]) => ({ producerId, producerEpoch }));
+  }
+
   /** Whether offsets of this producer and epoch are held. */
   isOpen({ producerId, producerEpoch }: ProducerIdentity): boolean {
     return this.held.get(producerId)?.producerEpoch === producerEpoch;

@@ -21,6 +21,7 @@ import type { EndedTransaction } from "../protocol/transactions.ts";
 import { HOMES } from "../protocol/work.ts";
 import { type CommandOf, encodeCommand, type HomeCommand } from "./commands.ts";
 import { heldAnswer } from "./held_offsets.ts";
+import { LostEnds, type LostEndsOptions } from "./lost_ends.ts";
 import type { GroupMachine } from "./machine.ts";
 import { Markers, type MarkersOptions } from "./markers.ts";
 import { KAFKA_MEMBERS } from "./members.ts";
@@ -40,8 +41,7 @@ export interface TransactionKeeperOptions extends MarkersOptions {
   readonly propose: (command: Uint8Array) => Promise<{ answer: Packable }>;
   /** Resolves when the home has the partition's positions. */
   readonly know: (place: Place) => Promise<void>;
-  /** Whether the home takes part in a transaction, by the word of the producer's coordinator. */
-  readonly takesPart: (producer: ProducerIdentity) => Promise<boolean>;
+  readonly outcomeOf: LostEndsOptions["outcomeOf"];
 }
 
 type Begin = Pick<CommandOf<"begin_producer">, "id" | "user" | "timeoutMs" | "former">;
@@ -58,6 +58,7 @@ const NOTED_AT_ONCE = 1_000;
 
 export class TransactionKeeper {
   private readonly markers: Markers;
+  private readonly lostEnds: LostEnds;
   /** Ids whose last transaction is being closed, with the entries that ended it. */
   private readonly closing = new Map<string, number>();
   /** The same where all know of it, and no entry says so yet. */
@@ -68,8 +69,10 @@ export class TransactionKeeper {
   private isNoting = false;
 
   constructor(private readonly options: TransactionKeeperOptions) {
-    const { clock, machine, stampMs } = options;
+    const { clock, machine, stampMs, outcomeOf } = options;
     this.markers = new Markers(options);
+    const holders = () => machine.heldOffsets.producers;
+    this.lostEnds = new LostEnds({ holders, outcomeOf, close: (ended) => this.close(ended) });
     this.changes = new Changes(clock);
     this.beganMs = stampMs();
     const isBusy = () => this.closed.size > 0 || machine.transactions.unfinished.length > 0;
@@ -121,11 +124,12 @@ export class TransactionKeeper {
       "group" | "offsets" | "producerId" | "producerEpoch"
     >,
   ): Promise<Packable[]> {
-    const { machine: { heldOffsets }, know, takesPart } = this.options;
+    const { machine: { heldOffsets }, know, outcomeOf } = this.options;
+    this.lostEnds.hear(producerId);
     await Promise.all(offsets.map(({ place }) => know(place)));
     const producer = { producerId, producerEpoch };
     const known = heldOffsets.decisionOf(producerId);
-    if (!heldOffsets.isOpen(producer) && !await takesPart(producer)) {
+    if (!heldOffsets.isOpen(producer) && await outcomeOf(producer) !== null) {
       const state = `no transaction of producer ${producerId} is open that the group takes part in`;
       throw new TrilogError("no_transaction", `Cannot keep offsets of group ${group}: ${state}`);
     }
@@ -180,6 +184,7 @@ export class TransactionKeeper {
     const { machine: { transactions }, isOver, stampMs } = this.options;
     if (isOver()) return;
     const nowMs = stampMs();
+    this.lostEnds.look(nowMs);
     for (const transaction of transactions.unfinished) {
       const { state, sinceMs, timeoutMs } = transaction;
       // After a change of the leader the time counts anew: the program may not have found this one.

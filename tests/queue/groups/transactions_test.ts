@@ -33,6 +33,8 @@ class World {
   /** Places whose leaders do not answer. */
   readonly silent = new Set<string>();
   readonly deleted = new Set<string>();
+  /** Done while the word of a coordinator that a transaction has ended is on its way. */
+  meanwhile: () => Promise<unknown> = () => Promise.resolve();
 
   async close(place: Place, ended: readonly EndedTransaction[]): Promise<void> {
     await Promise.resolve();
@@ -95,11 +97,13 @@ class Home {
         return this.propose(encodeCommand(command, this.term)).then(() => {});
       },
       close: (place, ended) => this.world.close(place, ended),
-      takesPart: (producer) => {
-        const { machine: { transactions } } = this.world.homes[producer.producerId % HOMES];
-        const latest = { term: 0, index: 0 };
-        const ended = transactions.outcomeIn(producer, homePlace(this.number).groupId, latest);
-        return Promise.resolve(ended === null);
+      outcomeOf: async (producer) => {
+        const { machine: { transactions }, term, index } = this.world
+          .homes[producer.producerId % HOMES];
+        const { groupId } = homePlace(this.number);
+        const ended = transactions.outcomeIn(producer, groupId, { term, index });
+        if (ended !== null) await this.world.meanwhile();
+        return ended;
       },
     });
   }
@@ -325,6 +329,53 @@ Deno.test("offsets of a transaction count when it is committed, whoever has the 
       assertEquals([offset(), isHeld()], [wanted, false]);
       await world.refuses("no_transaction", hold(producer, 2, 8));
     }
+  });
+});
+
+/** Has the second home hold offset 7 of a group, and never hear of the commit. */
+async function withLostEnd(world: World) {
+  const [home, ofGroup] = world.homes;
+  const producer = await home.begin();
+  const hold = (offset: number) => {
+    const kept = { born: 1, generation: 1, member: "m", offset, metadata: null, leaderEpoch: null };
+    return ofGroup.keeper.hold({ group: "g", ...producer, offsets: [{ place: part(0), ...kept }] });
+  };
+  await home.join(producer, homePlace(1));
+  await world.clock.settle(hold(7));
+  world.deleted.add(homePlace(1).groupId);
+  await home.end(producer, true);
+  await world.wait(2_500);
+  world.deleted.clear();
+  const { positions, heldOffsets } = ofGroup.machine;
+  const { groupId } = part(0);
+  const state =
+    () => [positions.get(groupId)?.groups.committed("g", 1), heldOffsets.has(groupId, "g")];
+  return { producer, hold, state };
+}
+
+Deno.test("offsets whose end a recovery has taken count as the coordinator says, or not at all", async () => {
+  for (const isForgotten of [false, true]) {
+    await inWorld(async (world, home) => {
+      const { state } = await withLostEnd(world);
+      if (isForgotten) home.machine = new GroupMachine();
+      home.elect();
+      await world.wait(14 * 60_000);
+      assertEquals(state(), [null, true]);
+      await world.wait(4 * 60_000);
+      assertEquals(state(), [isForgotten ? null : 7, false]);
+    });
+  }
+});
+
+Deno.test("an answer about old offsets does not end those of the next transaction", async () => {
+  await inWorld(async (world, home) => {
+    const { producer, hold, state } = await withLostEnd(world);
+    world.meanwhile = async () => {
+      await home.keeper.join("a", producer, [homePlace(1)]);
+      await hold(9);
+    };
+    await world.wait(18 * 60_000);
+    assertEquals(state(), [null, false], "the next one was aborted for its silence");
   });
 });
 
