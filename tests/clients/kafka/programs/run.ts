@@ -85,13 +85,7 @@ const rows: Readonly<Record<string, Row>> = {
   "kafka-go": ofSuite("kafka-go", "kafka-go"),
   "librdkafka": ofSuite("librdkafka", "librdkafka"),
   "librdkafka-share": ofSuite("librdkafka-share", "librdkafka", ": share consumer"),
-  "speed": {
-    title: "Java's producer, 100 B, two cores",
-    async run() {
-      const text = await compareSpeed();
-      return text === null ? null : { text, isGood: true };
-    },
-  },
+  "speed": { title: "Java's producer, 100 B, two cores", run: compareSpeed },
 };
 
 async function write(title: string, text: string): Promise<void> {

@@ -37,8 +37,11 @@ async function messagesPerSecond(java: readonly string[], program: string): Prom
   return rate;
 }
 
-/** The medians in words; null where this machine lacks Java or the release. */
-export async function compareSpeed(): Promise<string | null> {
+/**
+ * The medians in words; not good where each round was slower than each of the release. Null where this
+ * machine lacks Java or the release.
+ */
+export async function compareSpeed(): Promise<{ text: string; isGood: boolean } | null> {
   const java = await findJavaPrograms();
   if (java === null || !hasSources(RELEASED)) return null;
   const directory = temporaryDirectory();
@@ -52,5 +55,6 @@ export async function compareSpeed(): Promise<string | null> {
   console.log(`messages a second, now and released: ${JSON.stringify(rates)}`);
   const [now, released] = rates.map((all) => all.sort((one, other) => one - other)[ROUNDS >> 1])
     .map((median) => (Math.round(median / 1_000) * 1_000).toLocaleString("en"));
-  return `${now} a second; the last release ${released}`;
+  const isGood = Math.max(...rates[0]) >= Math.min(...rates[1]);
+  return { text: `${now} a second; the last release ${released}`, isGood };
 }
