@@ -119,7 +119,8 @@ class CopierSeat {
         for (const { offset } of batch.messages) {
           const value = `${batch.topic}/${batch.partition}/${offset} ${name}`;
           for (let partition = 0; partition < COPIES.partitions; partition += 1) {
-            await transaction.produce(COPIES.name, { partition, value });
+            // No key comes twice: a compaction must not hide a second copy.
+            await transaction.produce(COPIES.name, { partition, key: value, value });
           }
         }
         const isGivenUp = !this.isCalm && random.chance(0.1);

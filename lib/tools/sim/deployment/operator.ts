@@ -9,6 +9,7 @@ import { HIGHEST_LEVEL } from "../../../base/levels.ts";
 import { levelMethod } from "../../../queue/manager/cluster_level.ts";
 import {
   alterTopicMethod,
+  createConfiguredTopicMethod,
   createTopicMethod,
   deleteTopicMethod,
   drainBrokerMethod,
@@ -26,6 +27,11 @@ import type { OperatorFault } from "./faults.ts";
 import type { Machine } from "./machine.ts";
 import type { PartitionGroup, TopicPlan } from "./options.ts";
 
+/** Rounds follow each other closely. */
+const COMPACTED = [
+  { name: "cleanup.policy", value: "compact" },
+  { name: "max.compaction.lag.ms", value: "1000" },
+];
 /** How long an operator waits for an answer. */
 const PATIENCE_MS = 5_000;
 const PAUSE_MS = 200;
@@ -61,10 +67,12 @@ export class Operator {
 
   /** Makes topics, however long that takes. */
   async createTopics(topics: readonly TopicPlan[]): Promise<void> {
-    for (const { name, partitions, retentionBytes } of topics) {
+    for (const { name, partitions, retentionBytes, isCompacted } of topics) {
       const requestId = this.newRequestId();
       const settings = { retentionBytes, retentionMs: 0 };
-      await this.insist(createTopicMethod, { requestId, name, partitions, settings });
+      const topic = { requestId, name, partitions, settings };
+      if (!isCompacted) await this.insist(createTopicMethod, topic);
+      else await this.insist(createConfiguredTopicMethod, { ...topic, options: COMPACTED });
     }
   }
 

@@ -25,6 +25,7 @@ export interface TopicPlan {
   readonly partitions: number;
   /** Bytes of each partition that are kept; 0: all. */
   readonly retentionBytes: number;
+  readonly isCompacted?: boolean;
 }
 
 /** A partition, and the Raft group that it is. */

@@ -89,7 +89,9 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
     const { scheduler, producers, consumers, others, options, injector } = this;
     this.deployment.start();
     injector.schedule(this.faults);
-    const copies = options.copiers === 0 ? [] : [COPIES];
+    // Servers of the first level make no compacted topic.
+    const isCompacted = options.copiers === 1 && !options.isUpgraded;
+    const copies = options.copiers === 0 ? [] : [{ ...COPIES, isCompacted }];
     const ready = this.operator.createTopics([...options.topics, ...copies]);
     ready.then(() => {
       const seats = [...this.work.seats, ...this.copiers.seats];
