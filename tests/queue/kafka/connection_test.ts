@@ -14,6 +14,9 @@ const NEVER = new Promise<never>(() => {});
 const HEADER = { version: 7, correlationId: 1, clientId: null };
 const PRODUCE = writeRequest("Produce", HEADER, { acks: 1, timeoutMs: 1, topicData: [] });
 
+/** No work takes time by it, so all that can be done is done before the next timer. */
+const STILL = { monotonicMs: () => 0, nextTurn: () => {} };
+
 interface Setup {
   readonly order?: ProduceOrder;
   readonly request?: Uint8Array;
@@ -24,7 +27,7 @@ interface Setup {
 /** A client that sends `requests` at once and nothing later, and reads no answer. */
 function connect(
   requests: number,
-  { order = PEER.order, request = PRODUCE, answers = 0 }: Setup = {},
+  { order = new ProduceOrder(STILL, PEER.signal), request = PRODUCE, answers = 0 }: Setup = {},
 ) {
   const clock = new VirtualClock();
   let begun = 0;
