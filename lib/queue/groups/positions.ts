@@ -12,6 +12,7 @@ import { ConsumerTable, type OffsetBounds } from "../partition/consumers.ts";
 import { GroupTable } from "../partition/groups.ts";
 import { changePosition, type PositionTables } from "../partition/positions.ts";
 import type { Place, StatedOffsets } from "../protocol/homes.ts";
+import { HOMES_SINCE } from "../protocol/work.ts";
 import type { CommandOf } from "./commands.ts";
 import type { HomeMembers } from "./members.ts";
 
@@ -64,7 +65,8 @@ export class HomePositions {
     const partition = this.get(groupId);
     if (partition === null) return null;
     return answered(() => {
-      const command = decodeCommand(bytes, level);
+      // The log of a new home has the first level for a moment; no such build has ever had a home.
+      const command = decodeCommand(bytes, Math.max(level, HOMES_SINCE));
       if (!isPositionCommand(command)) return null;
       const isOwner = "generation" in command && members.isOwner(groupId, command);
       // Who has the partition has claimed it by that.
