@@ -46,7 +46,7 @@ const reasons: Readonly<Record<string, Reasons>> = {
     [BY_HAND]: ["0081_admin"],
     "It bounds latencies by wall time, which a busy machine exceeds.": ["0055_producer_latency"],
     [NO_USERS]: ["0109_auto_create_topics", "0115_producer_auth", "0119_consumer_auth"],
-    [MARKERS]: ["0061_consumer_lag", "0137_barrier_batch_consume"],
+    [MARKERS]: ["0061_consumer_lag", "0103_transactions", "0137_barrier_batch_consume"],
   },
   "librdkafka-share": {
     [MARKERS]: ["0177_share_consumer_transactions"],
