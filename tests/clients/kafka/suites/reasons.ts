@@ -45,6 +45,9 @@ const reasons: Readonly<Record<string, Reasons>> = {
   "librdkafka": {
     [BY_HAND]: ["0081_admin"],
     "It bounds latencies by wall time, which a busy machine exceeds.": ["0055_producer_latency"],
+    "It reads offsets of 400 new partitions, which on a busy machine have no leaders within 6 s.": [
+      "0045_subscribe_many_updates",
+    ],
     [NO_USERS]: ["0109_auto_create_topics", "0115_producer_auth", "0119_consumer_auth"],
     [MARKERS]: ["0061_consumer_lag", "0103_transactions", "0137_barrier_batch_consume"],
   },
