@@ -3,12 +3,12 @@
 import { utf8 } from "../../../base/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import type { KeptOffset } from "../../partition/groups.ts";
 import {
   HOMES_SINCE,
   kafkaHeartbeatMethod,
   keepOffsetMethod,
   listOffsetsMethod,
+  type RequestOf,
   reserveGenerationMethod,
 } from "../../protocol/mod.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
@@ -205,7 +205,7 @@ async function keep(
   standing: Standing,
   topic: string,
   partition: number,
-  kept: Pick<KeptOffset, "offset" | "metadata" | "leaderEpoch">,
+  kept: Pick<RequestOf<typeof keepOffsetMethod>, "offset" | "metadata" | "leaderEpoch">,
 ): Promise<KafkaErrorCode> {
   if ("errorCode" in standing) return standing.errorCode;
   const { generation, born, member = "" } = standing;
