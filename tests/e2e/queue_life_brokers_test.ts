@@ -139,7 +139,8 @@ Deno.test("a drain ends when another command cancels it, a move says for which d
     const [, , , joined] = cluster.brokers;
     joined.process.signal("SIGSTOP");
     const drain = cluster.start("cluster", "drain", "b1");
-    await drain.line("stderr", /b1 leads \d+ partitions? and holds 2 replicas/);
+    // The two of the topic, and those of the homes of groups once these are there.
+    await drain.line("stderr", /b1 leads \d+ partitions? and holds [1-9]\d* replicas/);
     assertEquals(await cluster.done(["cluster", "drain", "b1", "--cancel"]), "b1 is in use\n");
     assertEquals(await drain.status(), 1);
     assertStringIncludes(drain.text("stderr"), "another command has cancelled it (superseded)");
