@@ -11,8 +11,9 @@ import { every } from "../../base/periodic.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { atLevel, NO_MEMBERS } from "../raft/membership.ts";
-import type { Membership, NodeInfo, ReplicaId } from "../raft/types.ts";
+import type { Membership, NodeInfo, RaftStatus, ReplicaId } from "../raft/types.ts";
 import { takeCensus } from "../storage/groups.ts";
+import { setAside } from "../storage/identity.ts";
 import { groupDirectory } from "../storage/layout.ts";
 import { corrupt } from "../storage/corrupt_file.ts";
 import { openSegmentLog } from "../storage/segment_log.ts";
@@ -25,7 +26,6 @@ import { JOIN_METHOD, JoinDriver } from "./join_driver.ts";
 import { identitiesOf, whyFormer } from "./join_plan.ts";
 import { LEVEL_METHOD, LevelService } from "./level_service.ts";
 import { MemberService } from "./member_service.ts";
-import { BLANK, memberStatuses } from "./member_status.ts";
 import {
   COMMANDS_METHOD,
   commandsCodec,
@@ -42,7 +42,6 @@ import { type ProcessOptions, ServerProcess } from "../multiraft/process.ts";
 import { raiseBeforeCommand } from "../multiraft/raising.ts";
 import { type LeaseOptions, raftOptions } from "../multiraft/raft_options.ts";
 import type { Replica } from "../multiraft/replica.ts";
-import { fence, hasPeers } from "./rotted_log.ts";
 import { SessionMachine } from "./sessions.ts";
 import type { Outcome } from "./turn_batches.ts";
 import type { StateMachine } from "../multiraft/state_machine.ts";
@@ -501,4 +500,49 @@ export class Node {
 
 function ownAddress(options: NodeOptions): string | undefined {
   return options.peers.find(({ name }) => name === options.name)?.address;
+}
+
+/** What a node says of a group while it belongs to none. */
+const BLANK: Omit<NodeStatus, "name" | "replicaId" | "address" | "cluster"> = {
+  role: "blank",
+  term: 0,
+  leader: null,
+  leaderAddress: null,
+  commit: 0,
+  applied: 0,
+  lastIndex: 0,
+  members: [],
+  caughtUp: null,
+};
+
+/** Sorted by name; the leader alone knows how far the others are. */
+function memberStatuses(
+  { membership, progress, last }: RaftStatus,
+  nowMs: number,
+): NodeStatus["members"] {
+  return Object.entries(membership.nodes).map(([id, { name, address }]) => {
+    const known = progress.find((other) => other.id === id);
+    const heardMs = known?.lastHeardMs ?? null;
+    return {
+      name,
+      replicaId: id,
+      address,
+      role: membership.voters.includes(id) ? "voter" as const : "learner" as const,
+      lag: known === undefined ? null : last.index - known.match,
+      heardMs: heardMs === null ? null : Math.round(nowMs - heardMs),
+    };
+  }).sort((left, right) => left.name < right.name ? -1 : 1);
+}
+
+/** Whether there are peers that a node whose log has rotted may be rebuilt from. */
+function hasPeers({ peers, growth, advertise }: NodeOptions): boolean {
+  return growth === undefined
+    ? peers.length > 1
+    : peers.some(({ address }) => address !== advertise);
+}
+
+/** The rotted content is kept for people to look at; the node returns blank. */
+function fence(options: NodeOptions): void {
+  const { disk, name, newIdentity, group, role = group } = options;
+  setAside(disk, { name, role, newReplicaId: newIdentity }).close();
 }

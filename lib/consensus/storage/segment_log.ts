@@ -26,11 +26,9 @@ import { type RecoveredLog, recoveredState, recoverLog, type SegmentFile } from 
 import { Reserve } from "./reserve.ts";
 import { addBase, addHardState, createSegment, type Segment } from "./segment.ts";
 import { encodeIndexFile, type LogIndex, membershipOf, writeIndexFile } from "./segment_index.ts";
-import { SegmentAge } from "./segment_age.ts";
 import { SegmentRepair } from "./segment_repair.ts";
 import { SegmentFiles } from "./segment_reader.ts";
 import { SegmentSize } from "./segment_size.ts";
-import { SegmentStarts } from "./segment_starts.ts";
 import { SnapshotFiles } from "./snapshot_files.ts";
 import { SyncMarkFile } from "./sync_mark.ts";
 import type {
@@ -40,6 +38,7 @@ import type {
   OpenOptions,
   RecoveredState,
   RecoveryReport,
+  SegmentStart,
   SnapshotReader,
   SnapshotWriter,
 } from "./store.ts";
@@ -473,6 +472,87 @@ class SegmentLog implements LogStore {
       this.active.segment.file.close();
       this.orPoison(() => this.syncMark.sync());
       this.commit.poison(new TrilogError("disk_failed", "Cannot use log: it is closed"));
+    }
+  }
+}
+
+/** When a segment ends for the sake of its age, so that entries can be dropped by theirs. */
+class SegmentAge {
+  /** See `LogStore.rollAfterMs`. */
+  rollAfterMs = 0;
+  /** Stamp of the first entry of the segment that is written; null where it has none. */
+  private firstStampMs: number | null | "unread" = "unread";
+
+  /** `readFirst` reads that stamp from the log. */
+  constructor(private readonly readFirst: () => number | null) {}
+
+  /** A segment without entries is written from now on. */
+  begin(): void {
+    this.firstStampMs = null;
+  }
+
+  appended(entries: readonly Entry[]): void {
+    if (entries.length > 0) this.firstStampMs ??= entries[0].timeMs;
+  }
+
+  /** Whether the first entry of the segment is too old to share it with one of `timeMs`. */
+  isOver(timeMs: number): boolean {
+    const firstMs = this.firstMs();
+    return firstMs !== null && this.isApart(firstMs, timeMs);
+  }
+
+  /** End of the entries from `from` on that go into the segment together. */
+  endOfPart(entries: readonly Entry[], from: number): number {
+    if (this.rollAfterMs === 0 || entries.length === 0) return entries.length;
+    const firstMs = this.firstMs() ?? entries[from].timeMs;
+    for (let at = from + 1; at < entries.length; at += 1) {
+      if (this.isApart(firstMs, entries[at].timeMs)) return at;
+    }
+    return entries.length;
+  }
+
+  private firstMs(): number | null {
+    if (this.rollAfterMs === 0) return null;
+    if (this.firstStampMs === "unread") this.firstStampMs = this.readFirst();
+    return this.firstStampMs;
+  }
+
+  private isApart(firstMs: number, timeMs: number): boolean {
+    return this.rollAfterMs > 0 && timeMs - firstMs >= this.rollAfterMs;
+  }
+}
+
+interface NumberedStart extends SegmentStart {
+  readonly number: number;
+  bytes: number;
+}
+
+/**
+ * Where the segments of a log begin. A replica asks at every turn, and a long log has thousands of
+ * segments: the list is kept while the log's runs stay as they are.
+ */
+class SegmentStarts {
+  private starts: NumberedStart[] = [];
+  /** State of the index that `starts` was listed from. */
+  private asOf = -1;
+
+  constructor(private readonly index: LogIndex) {}
+
+  /** `segments` are numbered without gaps; `active`, the last one, grows. */
+  list(segments: readonly SegmentFile[], active: SegmentFile): readonly NumberedStart[] {
+    if (this.asOf !== this.index.changes) this.listAnew(segments);
+    const newest = this.starts[this.starts.length - 1];
+    if (newest !== undefined && newest.number === active.number) newest.bytes = active.bytes;
+    return this.starts;
+  }
+
+  private listAnew(segments: readonly SegmentFile[]): void {
+    this.starts = [];
+    this.asOf = this.index.changes;
+    for (const { segment, first } of this.index.runs) {
+      if (this.starts[this.starts.length - 1]?.number === segment) continue;
+      const { bytes, emptiedBefore } = segments[segment - segments[0].number];
+      this.starts.push({ number: segment, first, bytes, emptiedBefore });
     }
   }
 }

@@ -24,7 +24,6 @@ import {
   wrongMethod,
 } from "./message.ts";
 import { Parameters } from "./parameters.ts";
-import { parametersInPath } from "./paths.ts";
 import { PARAMETERS } from "./reference.ts";
 import { RequestCounts } from "./request_counts.ts";
 import { Sessions } from "./sessions.ts";
@@ -204,4 +203,17 @@ function methodsOf(methods: ReadonlyMap<string, Route>): string[] {
 /** Whether a person looks at this address in a browser. */
 function isVisit({ method, path, headers }: HttpRequest): boolean {
   return method === "GET" && path === "/" && (headers.accept ?? "").includes("text/html");
+}
+
+/** What a path has in the places of parameters such as `{topic}`; null where it is not the route's. */
+function parametersInPath(route: string, path: string): [string, string][] | null {
+  const [wanted, given] = [route.split("/"), path.split("/")];
+  if (wanted.length !== given.length) return null;
+  const found: [string, string][] = [];
+  for (const [at, part] of wanted.entries()) {
+    // Names need no escapes: one that has any is refused as a name.
+    if (part.startsWith("{") && given[at] !== "") found.push([part.slice(1, -1), given[at]]);
+    else if (part !== given[at]) return null;
+  }
+  return found;
 }

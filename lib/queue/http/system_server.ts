@@ -5,7 +5,7 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
-import type { AddressInfo, Socket } from "node:net";
+import { type AddressInfo, connect, type Server as Listener, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
@@ -15,7 +15,6 @@ import { formatAddress } from "../../consensus/net/address.ts";
 import { boundHandshakes } from "../../consensus/net/tls_handshakes.ts";
 import { type Closable, Connections } from "./connections.ts";
 import { failure, type HttpAnswer, type HttpRequest } from "./message.ts";
-import { isAccepting } from "./system_probe.ts";
 
 /** How often connections are checked for requests that take too long to arrive. */
 const CHECK_MS = 500;
@@ -415,4 +414,38 @@ function refuseBytes(error: Error & { code?: string }, socket: Socket): void {
       `Connection: close\r\n\r\n${body}`,
     () => socket.destroy(),
   );
+}
+
+/** Time for a connection to be taken. */
+const PROBE_MS = 1_000;
+/** A timer that is later than this says that the process was held up. */
+const LATE_MS = 100;
+
+/** Whether a connection to the server's port is taken, or closed because there are too many. */
+function isAccepting(server: Listener, clock: Clock): Promise<boolean> {
+  const { address, port } = server.address() as AddressInfo;
+  const beganMs = clock.monotonicMs();
+  return new Promise((resolve) => {
+    const probe = connect(port, address);
+    // Either side may hear of the connection first.
+    const ports = new Set<number | undefined>();
+    const settle = (accepting: boolean) => {
+      timer.cancel();
+      server.off("connection", taken);
+      probe.destroy();
+      resolve(accepting);
+    };
+    const taken = (socket: Socket) => {
+      ports.add(socket.remotePort);
+      if (ports.has(probe.localPort)) settle(true);
+    };
+    const timer = clock.after(PROBE_MS, () => {
+      // A process that got no processor has heard of no connection, either.
+      settle(clock.monotonicMs() - beganMs > PROBE_MS + LATE_MS);
+    });
+    server.on("connection", taken);
+    probe.on("connect", () => ports.has(probe.localPort) && settle(true));
+    probe.on("end", () => settle(true));
+    probe.on("error", () => settle(true));
+  });
 }
