@@ -52,12 +52,10 @@ import { assignmentView, descriptionView, groupSummaries } from "../metadata/gro
 import {
   type GroupMemberName,
   isSettled,
-  joinGroup,
-  leaveGroup,
   partitionsToDivide,
   refuseTopicCount,
   type ReleaseFields,
-  releasePartitions,
+  requireGroup,
   reserveGeneration,
   settleGroups,
 } from "../metadata/groups.ts";
@@ -232,15 +230,10 @@ export class GroupCoordinator {
   /** Members of a large group come in batches: each division of its partitions has its price. */
   private newJoins(): Gatherer<Joining, Refusal | null> {
     const { clock, leadership } = this.options;
-    return new Gatherer({
+    return new Gatherer<Joining, Refusal | null>({
       clock,
       pauseMs: (joins) => this.pauseFor(joins.map(({ fields }) => fields.group)),
       run: async (joins) => {
-        const [{ fields, returning }] = joins;
-        if (joins.length === 1 && !returning) {
-          await leadership.run(joinGroup, fields);
-          return [null];
-        }
         const refusals = new Map<Joining, Refusal | null>();
         for (const portion of this.joinsInPortions(joins)) {
           const answer = await leadership.run(joinMembers, { joins: portion });
@@ -272,7 +265,7 @@ export class GroupCoordinator {
     await this.requireRights({ ...request, instance: null }, call);
     const { group, member } = request;
     await this.leaves.add({ group, member });
-    return { generation: this.options.machine.state.groups.get(group)?.generation ?? 0 };
+    return { generation: requireGroup(this.options.machine.state, "leave", group).generation };
   }
 
   private newLeaves(): Gatherer<GroupMemberName, null> {
@@ -281,11 +274,8 @@ export class GroupCoordinator {
       clock,
       pauseMs: (leaves) => this.pauseFor(leaves.map(({ group }) => group)),
       run: async (members) => {
-        if (members.length === 1) await leadership.run(leaveGroup, members[0]);
-        else {
-          for (const portion of this.inPortions(members)) {
-            await leadership.run(leaveMembers, { members: portion });
-          }
+        for (const portion of this.inPortions(members)) {
+          await leadership.run(leaveMembers, { members: portion });
         }
         return members.map(() => null);
       },
@@ -309,11 +299,8 @@ export class GroupCoordinator {
       clock,
       pauseMs: () => 20,
       run: async (releases) => {
-        if (releases.length === 1) await leadership.run(releasePartitions, releases[0]);
-        else {
-          for (const portion of this.inPortions(releases)) {
-            await leadership.run(releaseMany, { releases: portion });
-          }
+        for (const portion of this.inPortions(releases)) {
+          await leadership.run(releaseMany, { releases: portion });
         }
         return releases.map(() => null);
       },

@@ -20,13 +20,9 @@ import {
 
 // deno-lint-ignore no-explicit-any
 export const groupCommands: readonly GroupCommand<any, any>[] = [
-  joinGroup,
   joinMembers,
-  leaveGroup,
   leaveMembers,
-  expelMembers,
   expelMany,
-  releasePartitions,
   releaseMany,
   settleGroups,
   reserveGeneration,
@@ -36,4 +32,9 @@ export const groupCommands: readonly GroupCommand<any, any>[] = [
   assignKafkaGroup,
   removeKafkaMembers,
   replaceKafkaMember,
+  // Only logs of releases have these: a coordinator writes those for many members, also for one.
+  joinGroup,
+  leaveGroup,
+  expelMembers,
+  releasePartitions,
 ];

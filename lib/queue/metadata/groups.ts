@@ -451,7 +451,7 @@ function refuseTooMany(state: GroupsState, groupName: string): void {
   );
 }
 
-export function requireGroup(state: GroupsState, act: string, groupName: string): ConsumerGroup {
+export function requireGroup(state: GroupsView, act: string, groupName: string): ConsumerGroup {
   const group = state.groups.get(groupName);
   if (group !== undefined) return group;
   const message = `Cannot ${act} group ${groupName}: there is no such group`;

@@ -7,6 +7,7 @@ import {
   grantMethod,
   groupHeartbeatMethod,
   joinGroupMethod,
+  leaveGroupMethod,
   reserveGenerationMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { verifiersOf } from "../metadata/fixture.ts";
@@ -229,5 +230,27 @@ Deno.test("many changes of groups in one turn are looked at together", async () 
   await Promise.all(resets);
   await managers.pass(1);
   assertEquals([groups.size, looks], [100, 1]);
+  managers.stop();
+});
+
+Deno.test("a member leaves twice without harm, but no group that does not exist", async () => {
+  const managers = await managersOfGroups();
+  await managers.createTopic("t");
+  const member = { group: "g", member: "a" };
+  const refused = await assertRejects(() => managers.ask(leaveGroupMethod, member), TrilogError);
+  assertEquals(refused.code, "no_such_group");
+  assertEquals(refused.message, "Cannot leave group g: there is no such group");
+  const joined = await managers.ask(joinGroupMethod, {
+    ...member,
+    client: "",
+    topics: ["t"],
+    strategy: "range",
+    sessionTimeoutMs: 10 * second,
+    instance: null,
+    returning: false,
+  });
+  const left = await managers.ask(leaveGroupMethod, member);
+  assert(left.generation > joined.generation);
+  assertEquals(await managers.ask(leaveGroupMethod, member), left);
   managers.stop();
 });
