@@ -17,7 +17,7 @@ import {
 export type ScramHash = keyof UserVerifiers;
 
 /** Rounds for new passwords: the most that Kafka's own tools take. */
-export const USUAL_ITERATIONS = 16_384;
+const USUAL_ITERATIONS = 16_384;
 /** A client takes no more. */
 export const MOST_ITERATIONS = 100_000;
 /** Bytes of a salt. */

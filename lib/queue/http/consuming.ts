@@ -8,9 +8,6 @@
  * manager queues them; between managers the answered ones are counted (the consumer's turn), and a
  * dequeue takes effect only in the turn that it has read. Overtaken requests get 503 and took
  * nothing.
- *
- * Deleting a consumer marks the registration, deletes the positions, then the registration. A
- * repeat continues after the last finished step.
  */
 
 import { displayText, textOf } from "../../base/bytes.ts";
@@ -196,7 +193,7 @@ export class Consuming {
     }, () => false);
   }
 
-  /** Can be repeated after any failure: see `RetireRequest`. */
+  /** Can be repeated after any failure: see `retireConsumerMethod`. */
   private delete(exchange: Exchange): Promise<HttpAnswer> {
     const { parameters, managers, leftMs, signal } = exchange;
     const id = parameters.whole("consumer_id", "id");

@@ -58,7 +58,7 @@ function setOptions(state: MetadataState, topic: string, options: readonly Topic
 }
 
 /** How long a topic that was deleted is not made again because a client looks at it. */
-export const DELETED_MS = 10 * 60_000;
+const DELETED_MS = 10 * 60_000;
 
 /** Topics without a name any more, which clients may still ask for; `nowMs`: a stamp. */
 export function deletedTopics(

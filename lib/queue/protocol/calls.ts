@@ -59,7 +59,7 @@ export interface Handlers<Call> {
 }
 
 /** What the caller of a method understands; undefined where nothing is known of it. */
-export function levelOfCaller(call: unknown): number | undefined {
+function levelOfCaller(call: unknown): number | undefined {
   const caller = (call as { readonly caller?: Levelled } | undefined)?.caller;
   return caller && levelOf(caller);
 }

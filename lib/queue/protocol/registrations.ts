@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { type AnswerOf, commandMethod, method, readMethod, type RequestOf } from "./method.ts";
+import { type AnswerOf, commandMethod, method, readMethod } from "./method.ts";
 
 export type RegistrationKind = "producer" | "consumer";
 const kind = t.word<RegistrationKind>("producer", "consumer");
@@ -46,18 +46,18 @@ export type RegistrationAnswer = AnswerOf<typeof registrationMethod>;
 
 const former = t.record({ topic: t.text });
 
-/** Retires a consumer; to be repeated without harm. */
+/**
+ * Retires a consumer; to be repeated without harm.
+ *
+ * A consumer goes in three steps, so that a crash in between leaves no position behind that is
+ * never deleted: it is retired (and refused from then on), its positions are deleted in the
+ * partitions, and it is forgotten. A producer is forgotten at once.
+ */
 export const retireConsumerMethod = method(
   "manager.retire_consumer",
   t.record({ id: t.whole }),
   former,
 );
-/**
- * A consumer goes in three steps, so that a crash in between leaves no position behind that is
- * never deleted: it is retired (and refused from then on), its positions are deleted in the
- * partitions, and it is forgotten. A producer is forgotten at once.
- */
-export type RetireRequest = RequestOf<typeof retireConsumerMethod>;
 
 /** Asks which of a broker's consumers are not registered: their positions are to be deleted. */
 export const unknownConsumersMethod = readMethod(
