@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { createLogger, type LogLevel } from "../../lib/base/logger.ts";
 import { LINE_PERIOD_MS, PacedLog } from "../../lib/base/paced_log.ts";
 import { sleep } from "../../lib/base/clock.ts";
-import { VirtualClock } from "../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../virtual_time.ts";
 
 function paced(level: LogLevel): { log: PacedLog; lines: string[]; clock: VirtualClock } {
   const lines: string[] = [];

@@ -1,30 +1,23 @@
 import { assertEquals } from "@std/assert";
 import { Changes } from "../../lib/base/changes.ts";
 import { every } from "../../lib/base/periodic.ts";
-import { SimClock } from "../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../lib/tools/sim/scheduler.ts";
-
-function world() {
-  const scheduler = new Scheduler();
-  return { scheduler, clock: new SimClock(new SimProcess(scheduler, "test")) };
-}
+import { VirtualClock } from "../virtual_time.ts";
 
 Deno.test("repeated work runs after each interval until it is cancelled, also from inside", async () => {
-  const { scheduler, clock } = world();
+  const clock = new VirtualClock();
   const runs: number[] = [];
   let intervalMs = 10;
   const timer = every(clock, () => intervalMs, () => {
-    runs.push(Math.round(scheduler.nowMs));
+    runs.push(Math.round(clock.nowMs));
     intervalMs = 20;
     if (runs.length === 3) timer.cancel();
   });
-  await scheduler.runUntil(200);
+  await clock.runTo(200);
   assertEquals(runs, [10, 30, 50]);
 });
 
 Deno.test("a caller waits for a change that meets its condition, its time or its signal", async () => {
-  const { scheduler, clock } = world();
+  const clock = new VirtualClock();
   const changes = new Changes(clock);
   const ended: string[] = [];
   let value = 0;
@@ -52,7 +45,7 @@ Deno.test("a caller waits for a change that meets its condition, its time or its
   changes.notify();
   await settle();
   assertEquals(ended, ["first", "second"]);
-  await scheduler.runUntil(6);
+  await clock.runTo(6);
   abort.abort();
   await settle();
   assertEquals(ended.slice(2), ["impatient", "aborted"]);

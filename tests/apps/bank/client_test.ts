@@ -20,7 +20,7 @@ import { serveRepl } from "../../../lib/tools/cli/repl.ts";
 import type { Backend } from "../../../lib/consensus/node/backends.ts";
 import { Bank, bankLine } from "./bank.ts";
 import { STATUS } from "../../consensus/node/node_status.ts";
-import { VirtualClock } from "./virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 
 /**

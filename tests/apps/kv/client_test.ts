@@ -6,7 +6,7 @@ import { type KvBackend, KvClient, kvRepl } from "../../../lib/apps/kv/client.ts
 import type { WatchedChange } from "../../../lib/apps/kv/commands/watch.ts";
 import type { Repl } from "../../../lib/tools/cli/repl.ts";
 import type { MemberState, NodeStatus } from "../../../lib/consensus/node/protocol.ts";
-import { VirtualClock } from "../bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 import { STATUS } from "../../consensus/node/node_status.ts";
 import { Store } from "./store.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";

@@ -8,7 +8,7 @@ import { silentLogger } from "../../../lib/base/logger.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { Expirer, LOOK_MS } from "../../../lib/apps/kv/expirer.ts";
 import { watchCodec, Watching } from "../../../lib/apps/kv/watching.ts";
-import { VirtualClock } from "../bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 import { Store } from "./store.ts";
 
 /** A store whose entries are stamped by the clock, with an expirer that proposes to it. */

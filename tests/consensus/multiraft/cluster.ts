@@ -15,8 +15,8 @@ import { exactClock, SimClock } from "../../../lib/tools/sim/clock.ts";
 import { SimDisk } from "../../../lib/tools/sim/disk.ts";
 import { SimNetwork } from "../../../lib/tools/sim/network.ts";
 import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
+import { VirtualTime } from "../../virtual_time.ts";
 
 export const TIMING = { heartbeatMs: 50, electionTimeoutMs: 300 };
 
@@ -57,8 +57,7 @@ export interface Node {
   fatal: unknown;
 }
 
-export class TestCluster {
-  readonly scheduler = new Scheduler();
+export class TestCluster extends VirtualTime {
   readonly random: Prng;
   readonly network: SimNetwork;
   readonly nodes: Node[] = [];
@@ -95,6 +94,7 @@ export class TestCluster {
       >
     > = {},
   ) {
+    super(10_000);
     this.newMachine = options.newMachine ?? (() => new Register());
     this.compaction = options.compaction ?? this.compaction;
     this.sliceBytes = options.sliceBytes;
@@ -201,24 +201,11 @@ export class TestCluster {
       )[0];
   }
 
-  /** Runs until `done`; throws when that takes more than `withinMs` of virtual time. */
-  async until(what: string, done: () => boolean, withinMs = 10_000): Promise<void> {
-    const ended = await this.scheduler.runUntil(this.scheduler.nowMs + withinMs, done);
+  /** Throws what has ended a node meanwhile. */
+  override async runTo(atMs: number, done?: () => boolean): Promise<boolean> {
+    const isDone = await super.runTo(atMs, done);
     for (const node of this.nodes) if (node.fatal !== null) throw node.fatal;
-    if (!ended) throw new Error(`not within ${withinMs} ms of virtual time: ${what}`);
-  }
-
-  async run(forMs: number): Promise<void> {
-    await this.scheduler.runUntil(this.scheduler.nowMs + forMs);
-    for (const node of this.nodes) if (node.fatal !== null) throw node.fatal;
-  }
-
-  /** The result of a promise that needs virtual time to pass. */
-  async settle<T>(promise: Promise<T>, withinMs = 10_000): Promise<T> {
-    let settled = false;
-    promise.then(() => settled = true, () => settled = true);
-    await this.until("a promise settles", () => settled, withinMs);
-    return await promise;
+    return isDone;
   }
 
   async elected(group = "g"): Promise<Node> {

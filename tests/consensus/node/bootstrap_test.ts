@@ -18,7 +18,7 @@ import {
 } from "../../../lib/consensus/node/join_driver.ts";
 import { SimClock } from "../../../lib/tools/sim/clock.ts";
 import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { VirtualTime } from "../../virtual_time.ts";
 
 const NO_MEMBERS = { voters: [], outgoing: [], learners: [], learnersNext: [], nodes: {} };
 const PEERS = ["a1", "a2", "a3"].map((name) => ({ name, address: `${name}:1` }));
@@ -53,8 +53,7 @@ interface Member {
 }
 
 /** Three nodes whose calls may be lost; nodes may crash and return, blank or not. */
-class World {
-  readonly scheduler = new Scheduler();
+class World extends VirtualTime {
   readonly members = new Map<string, Member>();
   readonly joined: string[] = [];
   /** Ids of the members that the leader named to a node. */
@@ -66,7 +65,9 @@ class World {
   leader: string | null = null;
   private clusters = 0;
 
-  constructor(readonly random = new Prng(1)) {}
+  constructor(readonly random = new Prng(1)) {
+    super(60_000);
+  }
 
   start(
     name: string,
@@ -107,11 +108,6 @@ class World {
     member.process.kill();
     this.members.delete(name);
     return member.store;
-  }
-
-  async until(what: string, done: () => boolean): Promise<void> {
-    const reached = await this.scheduler.runUntil(this.scheduler.nowMs + 60_000, done);
-    assert(reached, `not reached: ${what}`);
   }
 
   get all(): Member[] {

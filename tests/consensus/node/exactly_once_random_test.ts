@@ -14,7 +14,7 @@ import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { GroupService } from "../../../lib/consensus/node/group_service.ts";
 import { openSessionCommand, SessionMachine } from "../../../lib/consensus/node/sessions.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 /** Counts how often it carried out each command. */
 class Counting implements StateMachine {

@@ -7,7 +7,7 @@ import { GroupService } from "../../../lib/consensus/node/group_service.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 import { answerText } from "../multiraft/answer_text.ts";
 
 /** Notes the commands that it executed. */

@@ -8,7 +8,7 @@ import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
 import { SessionWindow } from "../../../lib/consensus/node/session_window.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 import { answerText } from "../multiraft/answer_text.ts";
 
 async function turn(): Promise<void> {

@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { answerOf, type Outcome, TurnBatches } from "../../../lib/consensus/node/turn_batches.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 const BAD = 99;
 

@@ -3,12 +3,13 @@
 import { Prng } from "../../../lib/base/prng.ts";
 import { SimDisk } from "../../../lib/tools/sim/disk.ts";
 import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { MemoryLog } from "./memory_log.ts";
 import { conformanceCases, type Home } from "./conformance.ts";
 import { founders, identity, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 function inMemory(): Home {
   let log: MemoryLog | undefined;
@@ -29,18 +30,12 @@ function onJournalDisk(segmentBytes: number): Home {
 }
 
 function onSimulatedDisk(): Home {
-  const scheduler = new Scheduler();
-  const disk = new SimDisk(new SimProcess(scheduler, "a1"), new Prng(1));
+  const clock = new VirtualClock(1_000);
+  const disk = new SimDisk(new SimProcess(clock.scheduler, "a1"), new Prng(1));
   return {
     open: () => openLog(disk, { segmentBytes: 700 }),
     // Its syncs take virtual time, which passes only when a test moves it.
-    async settle(promise) {
-      let settled = false;
-      const watched = promise.finally(() => settled = true);
-      watched.catch(() => {});
-      await scheduler.runUntil(scheduler.nowMs + 1_000, () => settled);
-      await watched;
-    },
+    settle: (promise) => clock.settle(promise),
     dispose: () => {},
   };
 }

@@ -1,13 +1,10 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Hosting } from "../../../lib/queue/broker/hosting.ts";
 import { Reports } from "../../../lib/queue/broker/reports.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 Deno.test("while all partitions rest a heartbeat says what the last one said, else what is now", async () => {
-  const scheduler = new Scheduler();
-  const clock = new SimClock(new SimProcess(scheduler, "b1"));
+  const clock = new VirtualClock();
   let activity: number | null = 1;
   const hosting = { closings: 0, size: 0, served: () => [], listed: () => [] };
   const reports = new Reports({
@@ -25,6 +22,6 @@ Deno.test("while all partitions rest a heartbeat says what the last one said, el
   hosting.closings = 1;
   assert(reports.lists() !== second);
   const third = reports.lists();
-  await scheduler.runUntil(60_000);
+  await clock.runTo(60_000);
   assert(reports.lists() !== third, "repairs begin while partitions rest");
 });

@@ -7,7 +7,7 @@ import { Retention } from "../../../lib/queue/broker/retention.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { decodeCommand } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 import { Applier, batchOf } from "../partition/support.ts";
 
 const HOUR_MS = 3_600_000;

@@ -1,4 +1,5 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { type Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -15,14 +16,11 @@ import {
   metadataUpdateMethod,
   type TopicMetadata,
 } from "../../../lib/queue/protocol/mod.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 /** A manager and a broker with one topic, on virtual time. */
 class World implements Caller {
-  readonly scheduler = new Scheduler(50);
-  readonly clock = new SimClock(new SimProcess(this.scheduler, "client"));
+  readonly clock = new VirtualClock(60_000);
   readonly client = Client.unconnected({
     bootstrap: ["m1:1"],
     caller: this,
@@ -49,7 +47,7 @@ class World implements Caller {
     this.asked += 1;
     if (this.closed) throw closedError;
     const answerMs = method === metadataUpdateMethod.name ? this.managerMs : 1;
-    await this.wait(answerMs);
+    await sleep(this.clock, answerMs);
     if (method === listOffsetsMethod.name) {
       const { groupId } = listOffsetsMethod.request.decode(params, method);
       if (groupId !== this.topic.partitions[0].groupId) {
@@ -59,7 +57,7 @@ class World implements Caller {
     }
     if (method === fetchMethod.name) {
       const { maxWaitMs } = fetchMethod.request.decode(params, method);
-      await this.wait(Math.min(deadlineMs, maxWaitMs));
+      await sleep(this.clock, Math.min(deadlineMs, maxWaitMs));
       if (deadlineMs <= maxWaitMs) throw new TrilogError("deadline_exceeded", "Cannot fetch: late");
       return fetchMethod.answer.encode({ batches: [], startOffset: 0, endOffset: 7 });
     }
@@ -77,18 +75,6 @@ class World implements Caller {
     const { version, brokers } = this;
     const topics = names.includes("t") ? [this.topic] : [];
     return { clusterId: "c", version, topics, brokers, managers: [] };
-  }
-
-  wait(forMs: number): Promise<void> {
-    return new Promise((resolve) => this.scheduler.after(forMs, "answer", resolve));
-  }
-
-  async settle<T>(work: Promise<T>): Promise<T> {
-    let settled = false;
-    work.then(() => settled = true, () => settled = true);
-    for (let turn = 0; turn < 50; turn += 1) await undefined;
-    await this.scheduler.runUntil(this.scheduler.nowMs + 60_000, () => settled);
-    return await work;
   }
 }
 
@@ -108,24 +94,24 @@ Deno.test("a partition none of whose brokers is in the cluster is unavailable, a
   const { brokers } = world;
   world.brokers = [];
   const { code, message } = await assertRejects(
-    () => world.settle(world.client.offset("t", 0, "latest")),
+    () => world.clock.settle(world.client.offset("t", 0, "latest")),
     TrilogError,
   );
   assertEquals(code, "unavailable");
   assert(message.includes("none of its brokers"), message);
   assert(world.asked < 100, `${world.asked} requests`);
   const waiting = world.client.offset("t", 0, "latest");
-  await world.settle(new Promise<void>((resolve) => world.clock.after(1_000, resolve)));
+  await world.clock.settle(new Promise<void>((resolve) => world.clock.after(1_000, resolve)));
   world.brokers = brokers;
   world.version += 1;
-  assertEquals(await world.settle(waiting), 7);
+  assertEquals(await world.clock.settle(waiting), 7);
 });
 
 Deno.test("a partition that a topic does not have is refused", async () => {
   const world = new World();
   for (const partition of [1, -1, 0.5]) {
     const offset = world.client.offset("t", partition, "latest");
-    const { code } = await assertRejects(() => world.settle(offset), TrilogError);
+    const { code } = await assertRejects(() => world.clock.settle(offset), TrilogError);
     assertEquals(code, "no_such_partition");
   }
 });
@@ -143,7 +129,7 @@ Deno.test("a change that was under way when its client was closed has an unknown
   for (const request of requests) {
     const world = new World();
     const { code } = await assertRejects(
-      () => world.settle<unknown>(request(world.client)),
+      () => world.clock.settle<unknown>(request(world.client)),
       TrilogError,
     );
     assertEquals(code, "outcome_unknown");
@@ -153,24 +139,24 @@ Deno.test("a change that was under way when its client was closed has an unknown
 Deno.test("a reader begins in the topic there is, though the client knew the one before it", async () => {
   const world = new World();
   const { client } = world;
-  await world.settle(client.offset("t", 0, "latest"));
+  await world.clock.settle(client.offset("t", 0, "latest"));
   world.topic = topicOf("p/2/0");
   world.version += 1;
   const pin = { groupId: null };
   const request = { at: "earliest", timeMs: 0 } as const;
   const ask = () =>
     client.partitionRequest("t", 0, listOffsetsMethod, request, { deadlineMs: 5_000, pin });
-  assertEquals([(await world.settle(ask())).offset, pin.groupId], [7, "p/2/0"]);
+  assertEquals([(await world.clock.settle(ask())).offset, pin.groupId], [7, "p/2/0"]);
   world.topic = topicOf("p/3/0");
   world.version += 1;
-  const { code } = await assertRejects(() => world.settle(ask()), TrilogError);
+  const { code } = await assertRejects(() => world.clock.settle(ask()), TrilogError);
   assertEquals(code, "topic_replaced");
 });
 
 Deno.test("a request for the present topic is not refused by what the client knows of the one before it", async () => {
   const world = new World();
   const { client } = world;
-  await world.settle(client.offset("t", 0, "latest"));
+  await world.clock.settle(client.offset("t", 0, "latest"));
   world.topic = topicOf("p/2/0");
   world.version += 1;
   const request = { at: "latest", timeMs: 0 } as const;
@@ -178,7 +164,7 @@ Deno.test("a request for the present topic is not refused by what the client kno
     deadlineMs: 5_000,
     pin: { groupId: "p/2/0" },
   });
-  assertEquals((await world.settle(asked)).offset, 7);
+  assertEquals((await world.clock.settle(asked)).offset, 7);
 });
 
 Deno.test("a request to a partition ends at its deadline, also where finding the leader takes longer", async () => {
@@ -189,7 +175,7 @@ Deno.test("a request to a partition ends at its deadline, also where finding the
     deadlineMs: 200,
   });
   const startMs = world.clock.monotonicMs();
-  const error = await assertRejects(() => world.settle(asked), TrilogError, "t/0");
+  const error = await assertRejects(() => world.clock.settle(asked), TrilogError, "t/0");
   const tookMs = Math.round(world.clock.monotonicMs() - startMs);
   assertEquals([error.code, tookMs], ["unavailable", 200]);
 });
@@ -198,7 +184,7 @@ Deno.test("a reader may let its broker wait for longer than another request take
   const world = new World();
   const reader = world.client.reader("t", 0, { from: 7, maxWaitMs: 10_000 });
   const startMs = world.clock.monotonicMs();
-  const { records } = await world.settle(reader.next());
+  const { records } = await world.clock.settle(reader.next());
   const tookMs = world.clock.monotonicMs() - startMs;
   assertEquals(records, []);
   assert(tookMs >= 10_000 && tookMs < 10_100, `${tookMs} ms`);

@@ -1,12 +1,11 @@
 import { assertEquals } from "@std/assert";
+import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { PartitionRequests } from "../../../lib/queue/client/access.ts";
 import { ConsumedPartition } from "../../../lib/queue/client/consumed_partition.ts";
 import type { FetchRequest } from "../../../lib/queue/protocol/mod.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 const OPTIONS = {
   group: "g",
@@ -24,13 +23,12 @@ const OPTIONS = {
  * has arrived. Returns the offset that is read in the end.
  */
 async function seekAfter(turns: number, onBehind: "earliest" | "fail"): Promise<number> {
-  const scheduler = new Scheduler(100);
-  const clock = new SimClock(new SimProcess(scheduler, "client"));
+  const clock = new VirtualClock();
   let fetched = -1;
   const answer = async (name: string, request: unknown): Promise<unknown> => {
     if (name !== "broker.fetch") return { offset: 3 };
     fetched = (request as FetchRequest).offset;
-    await new Promise<void>((resolve) => scheduler.after(10, "answer", resolve));
+    await sleep(clock, 10);
     if (fetched !== 3) return { batches: [], startOffset: 5, endOffset: fetched };
     void seekLater();
     throw new TrilogError("offset_out_of_range", "Cannot fetch at 3: it goes from 5 to 9");
@@ -53,7 +51,7 @@ async function seekAfter(turns: number, onBehind: "earliest" | "fail"): Promise<
   };
   partition.start();
   for (let turn = 0; turn < 100; turn += 1) await undefined;
-  await scheduler.runUntil(100);
+  await clock.runTo(100);
   partition.end();
   return fetched;
 }

@@ -75,8 +75,8 @@ Deno.test("with requests and answers lost, a forgotten producer stores nothing t
 Deno.test("a retry of a first batch ends before the partition may have forgotten the producer", async () => {
   const partition = new FakePartition();
   partition.loss = 1;
-  const startMs = partition.scheduler.nowMs;
+  const startMs = partition.clock.nowMs;
   const results = await produceAll(partition, numbered(1), { deliveryMs: 24 * 3_600_000 });
   assertEquals(results[0].error?.code, "outcome_unknown");
-  assert(partition.scheduler.nowMs - startMs < limits.producerLeastMemoryMs);
+  assert(partition.clock.nowMs - startMs < limits.producerLeastMemoryMs);
 });

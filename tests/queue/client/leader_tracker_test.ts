@@ -4,9 +4,7 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { LeaderTracker } from "../../../lib/queue/client/leader_tracker.ts";
 import { Managers } from "../../../lib/queue/client/managers.ts";
 import { type ClusterMetadata, metadataMethod } from "../../../lib/queue/protocol/mod.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 function tracker(candidates = ["a:1", "b:1", "c:1"]): LeaderTracker {
   return new LeaderTracker(candidates, new Prng(1), false, { firstMs: 10, longestMs: 80 });
@@ -133,7 +131,7 @@ Deno.test("addresses that a user gave stay candidates when the managers name oth
     if (address !== "given:1") throw new TrilogError("unavailable", "Cannot call: moved away");
     return Promise.resolve(metadataMethod.answer.encode(METADATA));
   };
-  const clock = new SimClock(new SimProcess(new Scheduler(), "client"));
+  const clock = new VirtualClock();
   const managers = new Managers({ call }, clock, new Prng(1), ["given:1"]);
   managers.update([{ id: "m1", address: "old:1" }, { id: "m2", address: "old:2" }]);
   const request = { topics: [], consistency: "stale" } as const;

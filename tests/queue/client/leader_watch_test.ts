@@ -1,20 +1,18 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { LeaderWatch } from "../../../lib/queue/client/leader_watch.ts";
 import { leadersMethod } from "../../../lib/queue/protocol/mod.ts";
 import { type Route, Routing } from "../../../lib/queue/client/routing.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 const PARTITIONS = 20;
 
 /** Three brokers, of which b1 leads everything in term 1. */
 class World {
-  readonly scheduler = new Scheduler();
-  readonly clock = new SimClock(new SimProcess(this.scheduler, "client"));
+  readonly clock = new VirtualClock();
   readonly routing = new Routing(new Prng(1));
   readonly asked: { readonly broker: string; readonly groups: number }[] = [];
   /** The leader that the other replicas follow, and its term. */
@@ -44,7 +42,7 @@ class World {
     const call = async (broker: string, _: string, params: Packable): Promise<Packable> => {
       const { groups } = leadersMethod.request.decode(params, "request");
       this.asked.push({ broker, groups: groups.length });
-      await new Promise<void>((resolve) => this.scheduler.after(1, "answer", resolve));
+      await sleep(this.clock, 1);
       return leadersMethod.answer.encode({
         leaders: groups.map(({ groupId }) => ({ groupId, ...this.leader })),
       });
@@ -57,13 +55,7 @@ class World {
   }
 
   answersAfter<T>(delayMs: number, answer: T): Promise<T> {
-    return new Promise((resolve) => this.scheduler.after(delayMs, "done", () => resolve(answer)));
-  }
-
-  async until(forMs: number, work: Promise<unknown>): Promise<void> {
-    let settled = false;
-    work.then(() => settled = true, () => settled = true);
-    await this.scheduler.runUntil(this.scheduler.nowMs + forMs, () => settled);
+    return new Promise((resolve) => this.clock.after(delayMs, () => resolve(answer)));
   }
 }
 
@@ -76,14 +68,14 @@ Deno.test("a request to a hung leader fails within 200 ms of the start of anothe
     (_, partition) => world.watch.watch(world.route(partition), 0, never),
   );
   const all = Promise.allSettled(waiting);
-  await world.until(400, all);
+  await world.clock.run(400);
   assertEquals(world.route().address, "b1:1");
   assert(world.asked.length > 0 && world.asked.every(({ broker }) => broker !== "b1:1"));
   assert(world.asked.every(({ groups }) => groups === PARTITIONS), "one question for all of them");
   world.leader = { address: "b2:1", term: 2 };
-  const electedMs = world.scheduler.nowMs;
-  await world.until(5_000, all);
-  assert(world.scheduler.nowMs - electedMs <= 200, `${world.scheduler.nowMs - electedMs} ms`);
+  const electedMs = world.clock.nowMs;
+  await world.clock.settle(all, 5_000);
+  assert(world.clock.nowMs - electedMs <= 200, `${world.clock.nowMs - electedMs} ms`);
   const error = await assertRejects(() => waiting[0], TrilogError);
   assertEquals([error.outcomeUnknown, error.retryable], [true, true]);
   for (let partition = 0; partition < PARTITIONS; partition += 1) {
@@ -94,7 +86,7 @@ Deno.test("a request to a hung leader fails within 200 ms of the start of anothe
 Deno.test("a leader that is only slow is waited for", async () => {
   const world = new World();
   const slow = world.watch.watch(world.route(), 0, world.answersAfter(2_000, "answer"));
-  await world.until(5_000, slow);
+  await world.clock.settle(slow, 5_000);
   assertEquals(await slow, "answer");
 });
 
@@ -103,7 +95,7 @@ Deno.test("the answer of an old leader's follower is ignored", async () => {
   world.routing.moved("p/1/0", "b2:1", 3);
   const slow = world.watch.watch(world.route(), 0, world.answersAfter(1_000, "answer"));
   world.leader = { address: "b3:1", term: 2 };
-  await world.until(5_000, slow);
+  await world.clock.settle(slow, 5_000);
   assertEquals(await slow, "answer");
   assertEquals(world.route().address, "b2:1");
 });
@@ -111,16 +103,19 @@ Deno.test("the answer of an old leader's follower is ignored", async () => {
 Deno.test("quick answers and requests that are held back cause no questions", async () => {
   const world = new World();
   for (let count = 0; count < 20; count += 1) {
-    await world.until(1_000, world.watch.watch(world.route(), 0, world.answersAfter(5, "")));
+    await world.clock.settle(world.watch.watch(world.route(), 0, world.answersAfter(5, "")), 1_000);
   }
-  await world.until(1_000, world.watch.watch(world.route(), 500, world.answersAfter(500, "")));
+  await world.clock.settle(
+    world.watch.watch(world.route(), 500, world.answersAfter(500, "")),
+    1_000,
+  );
   assertEquals(world.asked, []);
 });
 
 Deno.test("a leader that stays slow is asked about less and less", async () => {
   const world = new World();
   const slow = world.watch.watch(world.route(), 0, world.answersAfter(60_000, "answer"));
-  await world.until(61_000, slow);
+  await world.clock.settle(slow, 61_000);
   assertEquals(await slow, "answer");
   assert(world.asked.length < 60, `${world.asked.length} questions in a minute`);
 });
@@ -128,9 +123,15 @@ Deno.test("a leader that stays slow is asked about less and less", async () => {
 Deno.test("where every answer is late, late answers are the usual and cause no questions", async () => {
   const world = new World();
   for (let count = 0; count < 60; count += 1) {
-    await world.until(2_000, world.watch.watch(world.route(), 500, world.answersAfter(600, "")));
+    await world.clock.settle(
+      world.watch.watch(world.route(), 500, world.answersAfter(600, "")),
+      2_000,
+    );
   }
   world.asked.length = 0;
-  await world.until(2_000, world.watch.watch(world.route(), 500, world.answersAfter(900, "")));
+  await world.clock.settle(
+    world.watch.watch(world.route(), 500, world.answersAfter(900, "")),
+    2_000,
+  );
   assertEquals(world.asked, []);
 });

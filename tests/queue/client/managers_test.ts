@@ -9,9 +9,7 @@ import {
   metadataMethod,
   setPasswordMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 type Behaviour = () => Promise<Packable>;
 
@@ -31,8 +29,7 @@ const says = (code: ErrorCode, text: string): Behaviour => () =>
 
 /** Managers at the given addresses on virtual time. */
 class World {
-  readonly scheduler = new Scheduler();
-  readonly clock = new SimClock(new SimProcess(this.scheduler, "client"));
+  readonly clock = new VirtualClock();
   readonly asked: string[] = [];
   readonly managers: Managers;
 
@@ -48,17 +45,11 @@ class World {
 
   /** Asks for metadata; gives the answer and how long it took. */
   async metadata(deadlineMs = 5_000): Promise<{ answer: ClusterMetadata; tookMs: number }> {
-    const startMs = this.scheduler.nowMs;
+    const startMs = this.clock.nowMs;
     const request = { topics: null, consistency: "linearizable" } as const;
-    let settled = false;
     const work = this.managers.request(metadataMethod, request, deadlineMs);
-    work.then(() => settled = true, () => settled = true);
-    const ticks = () => {
-      if (!settled) this.scheduler.after(1, "tick", ticks);
-    };
-    ticks();
-    await this.scheduler.runUntil(startMs + 2 * deadlineMs, () => settled);
-    return { answer: await work, tookMs: this.scheduler.nowMs - startMs };
+    const answer = await this.clock.settle(work, 2 * deadlineMs);
+    return { answer, tookMs: this.clock.nowMs - startMs };
   }
 }
 
@@ -137,7 +128,7 @@ Deno.test("a login that a change of users may have ended itself leaves its outco
       ? world.managers.request(setPasswordMethod, { requestId: "r", user: "a", verifiers }, 1_000)
       : world.managers.request(deleteTopicMethod, { requestId: "r", name: "t" }, 1_000);
     const failed = assertRejects(() => work, TrilogError);
-    await world.scheduler.runUntil(2_000, () => false);
+    await world.clock.runTo(2_000);
     return (await failed).code;
   };
   assertEquals(await codeOf(hangs, true), "outcome_unknown");

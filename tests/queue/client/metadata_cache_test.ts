@@ -1,4 +1,5 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { MetadataCache } from "../../../lib/queue/client/metadata_cache.ts";
@@ -12,9 +13,7 @@ import {
   type TopicMetadata,
 } from "../../../lib/queue/protocol/mod.ts";
 import { Routing } from "../../../lib/queue/client/routing.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 const broker = { id: "b1", replicaId: "r1", address: "b1:1", rack: "", alive: true };
 
@@ -35,8 +34,7 @@ function topic(name: string, partitions: number, number = 1): TopicMetadata {
 
 /** Managers that count what they are asked, on virtual time. */
 class World {
-  readonly scheduler = new Scheduler();
-  readonly clock = new SimClock(new SimProcess(this.scheduler, "client"));
+  readonly clock = new VirtualClock(1_000);
   readonly routing = new Routing(new Prng(1));
   readonly asked: MetadataUpdateRequest[] = [];
   /** Answers that carried topics. */
@@ -64,7 +62,7 @@ class World {
         method: Method<Request, Answer>,
         request: Request,
       ): Promise<Answer> => {
-        await new Promise<void>((resolve) => this.scheduler.after(1, "answer", resolve));
+        await sleep(this.clock, 1);
         if (method.name === metadataMethod.name) return this.metadata([]) as Answer;
         assertEquals(method.name, metadataUpdateMethod.name);
         const { consistency } = request as MetadataUpdateRequest;
@@ -72,7 +70,7 @@ class World {
           throw new TrilogError("unavailable", "Cannot read metadata: no leader is known");
         }
         const answer = this.answer(request as MetadataUpdateRequest) as Answer;
-        await new Promise<void>((resolve) => this.scheduler.after(this.wayMs, "way", resolve));
+        await sleep(this.clock, this.wayMs);
         return answer;
       },
     };
@@ -100,27 +98,13 @@ class World {
   }
 
   async run(forMs: number): Promise<void> {
-    await this.begun();
-    await this.scheduler.runUntil(this.scheduler.nowMs + forMs);
-  }
-
-  /** What was begun outside of an event comes to its first timer. */
-  private async begun(): Promise<void> {
-    for (let turn = 0; turn < 20; turn += 1) await undefined;
-  }
-
-  async settle<T>(work: Promise<T>): Promise<T> {
-    let settled = false;
-    work.then(() => settled = true, () => settled = true);
-    await this.begun();
-    await this.scheduler.runUntil(this.scheduler.nowMs + 1_000, () => settled);
-    return await work;
+    await this.clock.run(forMs);
   }
 }
 
 Deno.test("only the topics in use are asked for, and what has not changed is not sent again", async () => {
   const world = new World();
-  await world.settle(world.cache.topic("t", 1_000));
+  await world.clock.settle(world.cache.topic("t", 1_000));
   assertEquals(world.asked.map(({ topics }) => topics), [["t"]]);
   for (let count = 0; count < 100; count += 1) {
     assert(world.cache.known("t") !== undefined);
@@ -132,7 +116,7 @@ Deno.test("only the topics in use are asked for, and what has not changed is not
 
 Deno.test("a change is known within seconds where the topic is used", async () => {
   const world = new World();
-  await world.settle(world.cache.topic("t", 1_000));
+  await world.clock.settle(world.cache.topic("t", 1_000));
   await world.run(5_000);
   world.change(topic("t", 8));
   let tookMs = 0;
@@ -145,17 +129,17 @@ Deno.test("a change is known within seconds where the topic is used", async () =
 
 Deno.test("a topic that comes into use later is as new as the others", async () => {
   const world = new World();
-  await world.settle(world.cache.topic("t", 1_000));
+  await world.clock.settle(world.cache.topic("t", 1_000));
   world.change(topic("other", 501, 2));
-  await world.settle(world.cache.update("linearizable", 1_000));
-  const found = await world.settle(world.cache.topic("other", 1_000));
+  await world.clock.settle(world.cache.update("linearizable", 1_000));
+  const found = await world.clock.settle(world.cache.topic("other", 1_000));
   assertEquals(found.partitions.length, 501);
   assertEquals(world.cache.known("t")?.partitions.length, 2);
 });
 
 Deno.test("while requests fail without news, the managers are asked less and less", async () => {
   const world = new World();
-  await world.settle(world.cache.topic("t", 1_000));
+  await world.clock.settle(world.cache.topic("t", 1_000));
   world.asked.length = 0;
   for (let at = 0; at < 1_000; at += 1) {
     world.cache.failed();
@@ -169,7 +153,7 @@ Deno.test("while requests fail without news, the managers are asked less and les
 
 Deno.test("a topic that does not exist is looked for each time, and one that is made is found", async () => {
   const world = new World();
-  const missing = () => world.settle(world.cache.topic("new", 1_000));
+  const missing = () => world.clock.settle(world.cache.topic("new", 1_000));
   assertEquals((await assertRejects(missing, TrilogError)).code, "no_such_topic");
   world.change(topic("new", 3, 3));
   assertEquals((await missing()).partitions.length, 3);
@@ -179,7 +163,7 @@ Deno.test("a name that no topic can have is refused, and spoils no request for o
   const world = new World();
   const { code } = await assertRejects(() => world.cache.topic("no name", 1_000), TrilogError);
   assertEquals(code, "invalid_topic");
-  await world.settle(world.cache.topic("t", 1_000));
+  await world.clock.settle(world.cache.topic("t", 1_000));
   assertEquals(world.asked.map(({ topics }) => topics), [["t"]]);
 });
 
@@ -187,7 +171,7 @@ Deno.test("managers that are replaced while nothing else changes are known withi
   const manager = (id: string) => ({ id, replicaId: `r-${id}`, address: `${id}:1` });
   const world = new World();
   world.present = [{ ...manager("m1"), leader: false }, { ...manager("m2"), leader: true }];
-  await world.settle(world.cache.topic("t", 1_000));
+  await world.clock.settle(world.cache.topic("t", 1_000));
   assertEquals(world.known, ["m2", "m1"]);
   world.present = [{ ...manager("m2"), leader: false }, { ...manager("m3"), leader: true }];
   for (let at = 0; at < 80; at += 1) {
@@ -200,16 +184,16 @@ Deno.test("managers that are replaced while nothing else changes are known withi
 Deno.test("without a majority of the managers a new client uses what one of them has", async () => {
   const world = new World();
   world.majority = false;
-  const found = await world.settle(world.cache.topic("t", 5_000));
+  const found = await world.clock.settle(world.cache.topic("t", 5_000));
   assertEquals(found.partitions.length, 2);
-  const missing = world.settle(world.cache.topic("made-lately", 5_000));
+  const missing = world.clock.settle(world.cache.topic("made-lately", 5_000));
   const { code } = await assertRejects(() => missing, TrilogError);
   assertEquals(code, "unavailable", "a manager that is behind cannot say that a topic is missing");
 });
 
 Deno.test("without a majority of the managers a client learns what any of them has, however long it ran", async () => {
   const world = new World();
-  await world.settle(world.cache.topic("t", 1_000));
+  await world.clock.settle(world.cache.topic("t", 1_000));
   const use = async (seconds: number) => {
     for (let at = 0; at < 10 * seconds; at += 1) {
       world.cache.known("t");
@@ -225,19 +209,19 @@ Deno.test("without a majority of the managers a client learns what any of them h
 
 Deno.test("the latest metadata are not those of a manager that is behind and was asked just before", async () => {
   const world = new World();
-  await world.settle(world.cache.topic("t", 1_000));
+  await world.clock.settle(world.cache.topic("t", 1_000));
   const { version } = world;
   const old = { clusterId: "c", version, topics: [topic("t", 2)], brokers: [broker], managers: [] };
   world.behind = old;
   world.change(topic("t", 3), topic("new", 1, 3));
   await world.run(5_000);
   assertEquals(world.cache.known("t")?.partitions.length, 2);
-  await world.settle(world.cache.update("linearizable", 1_000));
+  await world.clock.settle(world.cache.update("linearizable", 1_000));
   assertEquals(world.cache.known("t")?.partitions.length, 3);
   await world.run(5_000);
   const found = world.cache.topic("new", 1_000);
   world.cache.known("t");
-  assertEquals((await world.settle(found)).partitions.length, 1);
+  assertEquals((await world.clock.settle(found)).partitions.length, 1);
 });
 
 Deno.test("a topic is found by those who ask after it was made, though others asked before", async () => {
@@ -247,43 +231,43 @@ Deno.test("a topic is found by those who ask after it was made, though others as
   await world.run(2);
   world.change(topic("new", 1, 3));
   const after = [1, 2].map(() => world.cache.topic("new", 1_000));
-  assertEquals((await world.settle(before)).code, "no_such_topic");
-  for (const found of after) assertEquals((await world.settle(found)).partitions.length, 1);
+  assertEquals((await world.clock.settle(before)).code, "no_such_topic");
+  for (const found of after) assertEquals((await world.clock.settle(found)).partitions.length, 1);
 });
 
 Deno.test("a topic that was looked for without managers is not asked for ever after", async () => {
   const world = new World();
   world.majority = false;
-  await assertRejects(() => world.settle(world.cache.topic("missing", 1_000)), TrilogError);
+  await assertRejects(() => world.clock.settle(world.cache.topic("missing", 1_000)), TrilogError);
   world.majority = true;
-  await world.settle(world.cache.topic("t", 1_000));
+  await world.clock.settle(world.cache.topic("t", 1_000));
   assertEquals(world.asked.at(-1)!.topics, ["t"]);
 });
 
 Deno.test("a topic that was deleted is not asked for any more, until it is used again", async () => {
   const world = new World();
-  await world.settle(world.cache.topic("t", 1_000));
-  await world.settle(world.cache.topic("other", 1_000));
+  await world.clock.settle(world.cache.topic("t", 1_000));
+  await world.clock.settle(world.cache.topic("other", 1_000));
   world.topics.delete("t");
   world.change();
-  await world.settle(world.cache.latest(1_000));
-  await world.settle(world.cache.latest(1_000));
+  await world.clock.settle(world.cache.latest(1_000));
+  await world.clock.settle(world.cache.latest(1_000));
   assertEquals(world.asked.at(-1)?.topics, ["other"]);
   world.change(topic("t", 3, 4));
-  assertEquals((await world.settle(world.cache.topic("t", 1_000))).partitions.length, 3);
+  assertEquals((await world.clock.settle(world.cache.topic("t", 1_000))).partitions.length, 3);
   assertEquals(world.asked.at(-1)?.topics, ["other", "t"]);
 });
 
 Deno.test("what is asked of the managers now is not answered by a request that began before", async () => {
   const world = new World();
-  await world.settle(world.cache.topic("t", 1_000));
+  await world.clock.settle(world.cache.topic("t", 1_000));
   world.wayMs = 5;
   const before = world.cache.update("linearizable", 1_000);
   await world.run(2);
   world.change(topic("t", 3));
   const after = world.cache.latest(1_000);
-  await world.settle(before);
+  await world.clock.settle(before);
   assertEquals(world.cache.known("t")?.partitions.length, 2);
-  await world.settle(after);
+  await world.clock.settle(after);
   assertEquals(world.cache.known("t")?.partitions.length, 3);
 });

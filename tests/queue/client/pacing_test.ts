@@ -1,6 +1,7 @@
 /** Producers of many partitions, on virtual time. */
 
 import { assert } from "@std/assert";
+import { sleep } from "../../../lib/base/clock.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
@@ -8,14 +9,11 @@ import type { PartitionAccess } from "../../../lib/queue/client/access.ts";
 import { Producer } from "../../../lib/queue/client/producer.ts";
 import type { Route } from "../../../lib/queue/client/routing.ts";
 import type { produceMethod, RequestOf } from "../../../lib/queue/protocol/mod.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 /** A topic whose brokers need 0.2 ms for a batch, one after the other, and `syncMs` for their syncs. */
 class BusyTopic implements PartitionAccess {
-  readonly scheduler = new Scheduler();
-  readonly clock = new SimClock(new SimProcess(this.scheduler, "client"));
+  readonly clock = new VirtualClock();
   readonly random = new Prng(1);
   batches = 0;
   messages = 0;
@@ -55,9 +53,9 @@ class BusyTopic implements PartitionAccess {
     if (Number(route.groupId.slice("p/1/".length)) >= this.dead) return await new Promise(() => {});
     this.batches += 1;
     this.messages += validateBatch((request as RequestOf<typeof produceMethod>).batch).count;
-    this.freeAtMs = Math.max(this.freeAtMs, this.scheduler.nowMs) + 0.2;
-    const answeredMs = this.freeAtMs + this.syncMs - this.scheduler.nowMs;
-    await new Promise<void>((resolve) => this.scheduler.after(answeredMs, "answer", resolve));
+    this.freeAtMs = Math.max(this.freeAtMs, this.clock.nowMs) + 0.2;
+    const answeredMs = this.freeAtMs + this.syncMs - this.clock.nowMs;
+    await sleep(this.clock, answeredMs);
     return { baseOffset: 0, timeMs: 1, duplicate: false } as Answer;
   }
 
@@ -72,9 +70,9 @@ class BusyTopic implements PartitionAccess {
     let sent = 0;
     let longestMs = 0;
     const send = () => {
-      const sentAtMs = this.scheduler.nowMs;
+      const sentAtMs = this.clock.nowMs;
       producer.enqueue("t", { value: utf8("message"), partition: sent % this.dead }, () => {
-        longestMs = Math.max(longestMs, this.scheduler.nowMs - sentAtMs);
+        longestMs = Math.max(longestMs, this.clock.nowMs - sentAtMs);
         send();
       });
       sent += 1;
@@ -83,7 +81,7 @@ class BusyTopic implements PartitionAccess {
       producer.enqueue("t", { value: utf8("message"), partition }, () => {});
     }
     for (let count = 0; count < inFlight; count += 1) send();
-    await this.scheduler.runUntil(forMs);
+    await this.clock.runTo(forMs);
     return longestMs;
   }
 }
@@ -111,9 +109,9 @@ Deno.test("partitions whose broker does not answer hold the others up for their 
   topic.dead = 24;
   const longestMs = await topic.produce(10, 190);
   assert(longestMs > 90 && longestMs < 110, `${longestMs} ms beside batches that may come back`);
-  await topic.scheduler.runUntil(300);
+  await topic.clock.runTo(300);
   const before = topic.messages;
-  await topic.scheduler.runUntil(400);
+  await topic.clock.runTo(400);
   const count = topic.messages - before;
   assert(count > 200, `${count} messages in 100 ms`);
 });

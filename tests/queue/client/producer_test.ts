@@ -368,7 +368,7 @@ Deno.test("while no route is to be had a producer asks for one a few times a sec
   let asked = 0;
   partition.route = () => {
     asked += 1;
-    if (partition.scheduler.nowMs > 10_000) return route.call(partition);
+    if (partition.clock.nowMs > 10_000) return route.call(partition);
     return Promise.reject(new TrilogError("unavailable", "Cannot use t/0: no broker"));
   };
   const producer = new Producer(partition, {});

@@ -1,6 +1,7 @@
 /** One partition for the tests of producers, on virtual time. */
 
 import { assertEquals } from "@std/assert";
+import { sleep } from "../../../lib/base/clock.ts";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -12,14 +13,11 @@ import type { PartitionAccess } from "../../../lib/queue/client/access.ts";
 import { Producer } from "../../../lib/queue/client/producer.ts";
 import type { ProducerOptions } from "../../../lib/queue/client/producer_options.ts";
 import type { ProduceAnswer, produceMethod, RequestOf } from "../../../lib/queue/protocol/mod.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 /** One partition behind a network that loses requests and answers, on virtual time. */
 export class FakePartition implements PartitionAccess {
-  readonly scheduler = new Scheduler();
-  readonly clock = new SimClock(new SimProcess(this.scheduler, "client"));
+  readonly clock = new VirtualClock(10_000_000);
   readonly random = new Prng(5);
   readonly faults: Prng;
   machine = new PartitionMachine();
@@ -97,16 +95,11 @@ export class FakePartition implements PartitionAccess {
   }
 
   wait(delayMs: number): Promise<void> {
-    return new Promise((resolve) => this.scheduler.after(delayMs, "wait", resolve));
+    return sleep(this.clock, delayMs);
   }
 
   async settle(promise: Promise<unknown>): Promise<void> {
-    let settled = false;
-    promise.then(() => settled = true, () => settled = true);
-    // What was begun outside of an event comes to its first timer or request.
-    for (let turn = 0; turn < 20; turn += 1) await undefined;
-    await this.scheduler.runUntil(this.scheduler.nowMs + 10_000_000, () => settled);
-    await promise;
+    await this.clock.settle(promise);
   }
 
   private async lost(deadlineMs: number): Promise<never> {
@@ -118,7 +111,7 @@ export class FakePartition implements PartitionAccess {
     validateBatch(batch);
     this.batchSizes.push(batch.length);
     this.index += 1;
-    const timeMs = 1_000 + Math.floor(this.scheduler.nowMs) + this.aheadMs;
+    const timeMs = 1_000 + Math.floor(this.clock.nowMs) + this.aheadMs;
     const context = { index: this.index, term: 1, timeMs };
     const result = produceAnswer.decode(this.machine.apply(batch, context));
     if (!result.duplicate) {

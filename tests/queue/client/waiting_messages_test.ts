@@ -48,7 +48,7 @@ Deno.test("messages to an unknown partition hold back only those of that partiti
     const unknown = ["a", "b"].map((value) => producer.send("t", { value, partition: 1 }));
     const outcomes = Promise.allSettled(unknown);
     await partition.settle(producer.send("t", { value: "to a known one" }));
-    assert(partition.scheduler.nowMs < 100, `${partition.scheduler.nowMs} ms`);
+    assert(partition.clock.nowMs < 100, `${partition.clock.nowMs} ms`);
     await partition.settle(producer.stop());
     const statuses = (await outcomes).map((outcome) =>
       outcome.status === "fulfilled" ? outcome.value.partition : outcome.reason.code
@@ -68,7 +68,7 @@ Deno.test("a message to a partition that has just become known does not overtake
   partition.route = FakePartition.prototype.route;
   let deliveredMs = Infinity;
   producer.enqueue("t", { value: "second", partition: 1 }, () => {
-    deliveredMs = partition.scheduler.nowMs;
+    deliveredMs = partition.clock.nowMs;
   });
   await partition.settle(first);
   await partition.settle(producer.stop());
@@ -103,7 +103,7 @@ Deno.test("a message waits for its topic as long as a delivery may take, and no 
     const partition = new FakePartition();
     const topic = partition.topic.bind(partition);
     partition.topic = async (name) => {
-      if (partition.scheduler.nowMs >= awayMs) return await topic(name);
+      if (partition.clock.nowMs >= awayMs) return await topic(name);
       await partition.wait(5_000);
       throw new TrilogError("unavailable", "Cannot reach the managers: no manager answers");
     };
@@ -127,7 +127,7 @@ Deno.test("the time that a message waits for its topic is a part of its delivery
   const failedAt: [string, number][] = [];
   const send = (value: string) =>
     producer.send("t", { value }).catch(({ code }) => {
-      failedAt.push([`${value} ${code}`, Math.round(partition.scheduler.nowMs / 1_000)]);
+      failedAt.push([`${value} ${code}`, Math.round(partition.clock.nowMs / 1_000)]);
     });
   void send("early");
   await partition.settle(partition.wait(15_000));

@@ -18,7 +18,7 @@ import {
   type Place,
   type ProducerIdentity,
 } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 const part = (partition: number): Place => ({ topic: "t", partition, groupId: `p/1/${partition}` });
 const homePlace = (home: number): Place => {

@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 import { REFERENCE } from "../../../lib/queue/http/reference.ts";
 import { Api } from "./api_fixture.ts";
 import { FakeQueue } from "./fake_queue.ts";

@@ -5,7 +5,7 @@ import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
 import { writeRequest } from "../../../lib/queue/kafka/frames.ts";
 import { ProduceOrder } from "../../../lib/queue/kafka/produce_order.ts";
 import { UnreadAnswers } from "../../../lib/queue/kafka/unread_answers.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 import { heldMemory } from "../../memory.ts";
 import { eventually } from "../broker/cluster.ts";
 import { PEER } from "./peer.ts";

@@ -7,7 +7,7 @@ import { NO_UUID } from "../../../lib/queue/kafka/schema.ts";
 import { TopicConfigs } from "../../../lib/queue/kafka/topic_configs.ts";
 import { nodeNumbersMethod } from "../../../lib/queue/protocol/mod.ts";
 import { HOMES_TOPIC } from "../../../lib/queue/protocol/work.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 import { batchOf } from "../partition/support.ts";
 import { PEER } from "./peer.ts";
 import { KafkaWorld } from "./world.ts";

@@ -23,7 +23,7 @@ import type { MetadataView } from "../../../lib/queue/metadata/state.ts";
 import type { UpkeepSettings } from "../../../lib/queue/manager/upkeep_service.ts";
 import type { Call, Handler } from "../../../lib/consensus/net/rpc.ts";
 import type { NodeStatus } from "../../../lib/consensus/node/protocol.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 import { unlimited } from "../metadata/fixture.ts";
 import { InstantHomes } from "./instant_homes.ts";
 

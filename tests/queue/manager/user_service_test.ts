@@ -38,7 +38,7 @@ import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import { addUser } from "../../../lib/queue/metadata/users.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { delegated } from "../../../lib/queue/access/delegation.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 import { verifiersOf } from "../metadata/fixture.ts";
 import { type Managers, managersOfGroups, managersWith, second } from "./manager_fixture.ts";
 

@@ -29,8 +29,9 @@ import { SimClock } from "../../../lib/tools/sim/clock.ts";
 import { SimDisk } from "../../../lib/tools/sim/disk.ts";
 import { SimNetwork } from "../../../lib/tools/sim/network.ts";
 import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
+import { VirtualTime } from "../../virtual_time.ts";
 
 const TIMING = { heartbeatMs: 50, electionTimeoutMs: 300 };
 const CLUSTER = "00000000000000c1";
@@ -276,8 +277,7 @@ async function until<T>(clock: Clock, attempt: () => Promise<T>): Promise<T> {
   }
 }
 
-export class World {
-  readonly scheduler = new Scheduler();
+export class World extends VirtualTime {
   readonly random: Prng;
   readonly network: SimNetwork;
   readonly managers: SimManager[];
@@ -285,6 +285,7 @@ export class World {
   deletions = 0;
 
   constructor(seed: number, brokers: number) {
+    super(20_000);
     this.random = new Prng(seed);
     this.network = new SimNetwork(this.scheduler, this.random.fork());
     this.managers = names.map((name) => new SimManager(name, this));
@@ -318,26 +319,6 @@ export class World {
     const { replicas, voters } = placed.topic.partitions[placed.partition];
     assert(!replicas.includes(broker.replicaId), `${broker.id} deleted wanted ${groupId}`);
     assert(!voters.includes(broker.replicaId), `${broker.id} deleted a voter of ${groupId}`);
-  }
-
-  async run(forMs: number): Promise<void> {
-    await this.scheduler.runUntil(this.scheduler.nowMs + forMs);
-  }
-
-  async until(what: string, done: () => boolean, withinMs = 20_000): Promise<void> {
-    const ended = await this.scheduler.runUntil(this.scheduler.nowMs + withinMs, done);
-    assert(ended, `not within ${withinMs} ms of virtual time: ${what}`);
-  }
-
-  /** What a promise resolves with, after the virtual time that it needs. */
-  async settle<T>(promise: Promise<T>, withinMs = 20_000): Promise<T> {
-    let settled = false;
-    const done = () => {
-      settled = true;
-    };
-    promise.then(done, done);
-    await this.until("a promise settles", () => settled, withinMs);
-    return await promise;
   }
 
   leader(): SimManager | undefined {

@@ -7,7 +7,7 @@ import type { BatchRecord } from "../../../lib/queue/batch/batch_reader.ts";
 import { Progress } from "../../../lib/tools/cli/progress.ts";
 import { OPEN_LINE } from "../../../lib/queue/client/lines.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 
 const ERASE = "\r\x1b[K";
 const SUMMARY = "messages consumed";

@@ -11,7 +11,7 @@ import { readHistory } from "../../../lib/tools/check/history.ts";
 import type { ModelName } from "../../../lib/tools/check/models/models.ts";
 import { base64Language, type KvBackend, language } from "../../../lib/apps/kv/client.ts";
 import { Bank, bankLine } from "../../apps/bank/bank.ts";
-import { VirtualClock } from "../../apps/bank/virtual_clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
 import { Store } from "../../apps/kv/store.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 
