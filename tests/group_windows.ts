@@ -3,12 +3,12 @@
 import type { TestedList } from "./windows.ts";
 
 const source = "queue/groups/DESIGN.md";
-const MEMBERS = "queue/groups/members_test.ts";
-const POSITIONS = "queue/groups/positions_test.ts";
+const MEMBERS = "queue/consumer_groups/move_to_homes_test.ts";
+const POSITIONS = "queue/consumer_groups/positions_in_homes_test.ts";
 const BROKERS = "queue/broker/positions_test.ts";
-const TRANSACTIONS = "queue/groups/transactions_test.ts";
-const COORDINATOR = "queue/groups/coordinator_test.ts";
-const WORK = "queue/groups/work_windows_test.ts";
+const TRANSACTIONS = "queue/transactions/coordinator_test.ts";
+const COORDINATOR = "queue/work_groups/coordinator_test.ts";
+const WORK = "queue/work_groups/work_windows_test.ts";
 
 const CROSSES = "a request that crosses the level's rise";
 const DIVIDES = "a home divides what partitions there are";

@@ -28,7 +28,7 @@ const ALONE = "consensus/node/single_node_recovery_test.ts";
 const CRASHPOINTS = "crashpoints/crashpoints_test.ts";
 const HOSTING = "queue/broker/hosting_crash_test.ts";
 const HEARTBEATS = "queue/metadata/heartbeats_test.ts";
-const REMOVAL = "queue/metadata/group_removal_test.ts";
+const REMOVAL = "queue/consumer_groups/removal_test.ts";
 
 const CLAIMS = "what was promised counts within its term, and against what the log was opened with";
 const NO_CLAIM = "a claim about this start's own promises, or those of an earlier life";

@@ -8,10 +8,10 @@ const PRODUCERS = "tests/queue/partition/producers_test.ts";
 const RETENTION = "tests/queue/partition/retention_plan_test.ts";
 const RECONCILE = "tests/queue/broker/reconcile_test.ts";
 const HOSTING = "tests/queue/broker/hosting_test.ts";
-const GROUPS = "tests/queue/metadata/groups_test.ts";
-const POSITIONS = "tests/queue/partition/positions_test.ts";
+const GROUPS = "tests/queue/consumer_groups/commands_test.ts";
+const POSITIONS = "tests/queue/consumer_groups/positions_in_partitions_test.ts";
 const COMPACTION = "tests/queue/broker/compaction_test.ts";
-const TRANSACTIONS = "tests/queue/groups/transactions_test.ts";
+const TRANSACTIONS = "tests/queue/transactions/coordinator_test.ts";
 const PARTICIPATION = "tests/queue/broker/participation_test.ts";
 
 export const queueMutants: readonly Mutant[] = [
@@ -374,7 +374,7 @@ export const queueMutants: readonly Mutant[] = [
     find: 'const isHeld = state === "taken" && mark === delivery;',
     put: 'const isHeld = state === "taken";',
     breaks: "The late word of a worker that had lost a job puts it back while another has it.",
-    killers: ["tests/queue/groups/work_table_test.ts"],
+    killers: ["tests/queue/work_groups/work_table_test.ts"],
     seeds: [{ system: "cluster", first: 400, count: 100 }],
   },
   {
@@ -383,7 +383,7 @@ export const queueMutants: readonly Mutant[] = [
     find: 'this.set(jobs, "waiting", tries - 1, untilMs);',
     put: 'this.set(jobs, "waiting", tries, untilMs);',
     breaks: "A job that was given back untouched comes nearer to its end.",
-    killers: ["tests/queue/groups/work_table_test.ts"],
+    killers: ["tests/queue/work_groups/work_table_test.ts"],
     seeds: [{ system: "cluster", first: 400, count: 100 }],
   },
   {
@@ -392,7 +392,7 @@ export const queueMutants: readonly Mutant[] = [
     find: "noted === undefined ? this.startedMs :",
     put: "noted === undefined ? -Infinity :",
     breaks: "A new leader hands out the jobs that workers have, before these can say so.",
-    killers: ["tests/queue/groups/coordinator_test.ts"],
+    killers: ["tests/queue/work_groups/coordinator_test.ts"],
     seeds: [{ system: "cluster", first: 400, count: 100 }],
   },
   {
@@ -401,7 +401,7 @@ export const queueMutants: readonly Mutant[] = [
     find: "this.learnedTo = ordered ? table.first : this.learnTo;",
     put: "this.learnedTo = this.learnTo;",
     breaks: "After a change of leader a job overtakes an earlier one of its key.",
-    killers: ["tests/queue/groups/coordinator_test.ts"],
+    killers: ["tests/queue/work_groups/coordinator_test.ts"],
     seeds: [{ system: "cluster", first: 400, count: 100 }],
   },
 ];

@@ -7,7 +7,7 @@ import type { GroupsHost } from "../../../lib/queue/kafka/groups/host.ts";
 import { shareHandlers } from "../../../lib/queue/kafka/share.ts";
 import { changeShareGroup, describeShareGroup } from "../../../lib/queue/kafka/share_settings.ts";
 import { workMethod, type WorkRequest } from "../../../lib/queue/protocol/work.ts";
-import { WorkWorld } from "../groups/work_world.ts";
+import { WorkWorld } from "../work_groups/work_world.ts";
 import { PEER } from "./peer.ts";
 
 const ACCEPT = 1;

@@ -4,7 +4,13 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { homeOf } from "../../../lib/queue/client/homes.ts";
-import { type Member, produceToAll, repeatedBy, World, worldWith } from "./consumer_world.ts";
+import {
+  type Member,
+  produceToAll,
+  repeatedBy,
+  World,
+  worldWith,
+} from "../client/consumer_world.ts";
 
 const second = 1_000;
 

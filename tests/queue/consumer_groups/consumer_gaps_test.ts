@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Loss } from "../../../lib/queue/client/consumer_options.ts";
-import { produceToAll, worldWith } from "./consumer_world.ts";
+import { produceToAll, worldWith } from "../client/consumer_world.ts";
 
 const second = 1_000;
 

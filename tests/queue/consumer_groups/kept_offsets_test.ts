@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { groupAnswer } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { Applier, orCode } from "./support.ts";
+import { Applier, orCode } from "../partition/support.ts";
 
 /** A machine and what Kafka clients do to it. */
 function started() {

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Worker } from "../../../lib/queue/client/worker.ts";
 import type { WorkAccess, WorkOptions } from "../../../lib/queue/client/work_options.ts";
 import type { WorkRequest } from "../../../lib/queue/protocol/work.ts";
-import { WorkWorld } from "../groups/work_world.ts";
+import { WorkWorld } from "./work_world.ts";
 
 function hire(world: WorkWorld, name: string, options: Partial<WorkOptions> = {}): Worker {
   const access = {

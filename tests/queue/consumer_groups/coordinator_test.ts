@@ -11,7 +11,7 @@ import {
   reserveGenerationMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { verifiersOf } from "../metadata/fixture.ts";
-import { managersOfGroups, second } from "./manager_fixture.ts";
+import { managersOfGroups, second } from "../manager/manager_fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 
 Deno.test("large groups in which nothing changes leave the leading manager its time", async () => {

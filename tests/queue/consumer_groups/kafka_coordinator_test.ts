@@ -12,8 +12,8 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import type { ConsumerGroup } from "../../../lib/queue/metadata/group_records.ts";
 import type { KafkaGroup } from "../../../lib/queue/metadata/kafka_group_records.ts";
-import { assignmentOf, KafkaMembers, type Member } from "./kafka_group_fixture.ts";
-import { second } from "./manager_fixture.ts";
+import { assignmentOf, KafkaMembers, type Member } from "../manager/kafka_group_fixture.ts";
+import { second } from "../manager/manager_fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 
 /** Members `a`, `b`, ... that are all in one stable generation, `a` being its leader. */

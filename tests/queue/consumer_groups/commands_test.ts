@@ -26,7 +26,7 @@ import {
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { deleteGroup } from "../../../lib/queue/metadata/group_removal.ts";
 import { alterTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
-import { type Cluster, clusterOf } from "./fixture.ts";
+import { type Cluster, clusterOf } from "../metadata/fixture.ts";
 
 function clusterWith(partitions: number): Cluster {
   const cluster = clusterOf(3, 1);

@@ -15,7 +15,7 @@ import {
 } from "../../../lib/queue/metadata/group_removal.ts";
 import { joinGroup, leaveGroup, reserveGeneration } from "../../../lib/queue/metadata/groups.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
-import { Cluster } from "./fixture.ts";
+import { Cluster } from "../metadata/fixture.ts";
 import { Managers } from "../manager/manager_fixture.ts";
 
 const minute = 60_000;

@@ -6,7 +6,7 @@ import {
   consumerSettings,
 } from "../../../lib/queue/client/consumer_options.ts";
 import { alterTopicMethod, deleteTopicMethod } from "../../../lib/queue/protocol/mod.ts";
-import { GROUP, type Member, produceToAll, worldWith } from "./consumer_world.ts";
+import { GROUP, type Member, produceToAll, worldWith } from "../client/consumer_world.ts";
 
 const second = 1_000;
 

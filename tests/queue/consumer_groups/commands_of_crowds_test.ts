@@ -3,7 +3,7 @@ import { limits } from "../../../lib/base/limits.ts";
 import { joinMembers } from "../../../lib/queue/metadata/group_batches.ts";
 import type { ConsumerGroup } from "../../../lib/queue/metadata/group_records.ts";
 import { joinGroup } from "../../../lib/queue/metadata/groups.ts";
-import { clusterOf } from "./fixture.ts";
+import { clusterOf } from "../metadata/fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 
 function joining(member: string, more: Partial<Parameters<typeof joinGroup.apply>[1]> = {}) {

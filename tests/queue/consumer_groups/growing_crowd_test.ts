@@ -1,7 +1,7 @@
 /** A consumer group that grows by crowds, on virtual time. */
 
 import { assert, assertEquals } from "@std/assert";
-import { World } from "./consumer_world.ts";
+import { World } from "../client/consumer_world.ts";
 
 const PARTITIONS = 150;
 

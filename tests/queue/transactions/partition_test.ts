@@ -9,7 +9,7 @@ import {
   type EndedTransaction,
   produceAnswer,
 } from "../../../lib/queue/partition/commands.ts";
-import { Applier, batchOf, orCode } from "./support.ts";
+import { Applier, batchOf, orCode } from "../partition/support.ts";
 
 const P = 2 ** 51;
 

@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { concatBytes } from "../../../lib/base/bytes.ts";
 import { assignedPartitions } from "../../../lib/queue/protocol/kafka_assignment.ts";
-import { assignmentOf } from "./kafka_group_fixture.ts";
+import { assignmentOf } from "../manager/kafka_group_fixture.ts";
 
 Deno.test("attack: managers read a large assignment differently, by the depth of their stacks", () => {
   const count = 120_000;

@@ -6,7 +6,7 @@ import { textOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { TopicPartition } from "../../../lib/queue/client/consumer_options.ts";
 import { deleteTopicMethod, groupHeartbeatMethod } from "../../../lib/queue/protocol/mod.ts";
-import { produceTo, produceToAll, repeatedBy, World, worldWith } from "./consumer_world.ts";
+import { produceTo, produceToAll, repeatedBy, World, worldWith } from "../client/consumer_world.ts";
 
 const second = 1_000;
 /** No commit tick comes within a test. */

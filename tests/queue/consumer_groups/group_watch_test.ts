@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { type Member, produceToAll, type World, worldWith } from "./consumer_world.ts";
+import { type Member, produceToAll, type World, worldWith } from "../client/consumer_world.ts";
 
 const second = 1_000;
 const sessionTimeoutMs = 8 * second;

@@ -10,7 +10,7 @@ import {
   summaryAnswer,
 } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { Applier, batchOf } from "./support.ts";
+import { Applier, batchOf } from "../partition/support.ts";
 
 const PART_BYTES = 512 * 1024;
 
