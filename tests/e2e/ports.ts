@@ -50,7 +50,7 @@ function takeRange(): number {
   throw new Error("every range of ports is taken by other tests");
 }
 
-function isFree(port: number): boolean {
+export function isFree(port: number): boolean {
   try {
     Deno.listen({ hostname: "127.0.0.1", port }).close();
     return true;

@@ -1,35 +1,19 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { EMPTY_BYTES, textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { EMPTY_BYTES, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { GroupService } from "../../../lib/consensus/node/group_service.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
-import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { answerText } from "../multiraft/answer_text.ts";
-
-/** Notes the commands that it executed. */
-class Executed implements StateMachine {
-  readonly commands: string[] = [];
-  apply(command: Uint8Array): Uint8Array {
-    this.commands.push(textOf(command));
-    return command;
-  }
-  query(): Uint8Array {
-    return EMPTY_BYTES;
-  }
-  snapshot(): Uint8Array {
-    return EMPTY_BYTES;
-  }
-  restore(): void {}
-}
+import { Echo } from "./echo.ts";
 
 /** A node that leads; `fails` says what becomes of an answer that the machine has given. */
 function leadingNode(fails: (index: number) => TrilogError | null) {
   const clock = new VirtualClock();
-  const machine = new Executed();
+  const machine = new Echo();
   const sessions = new SessionMachine(machine);
   let index = 0;
   let barriers = 0;

@@ -11,7 +11,7 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import type { NodeInfo } from "../../../lib/consensus/raft/types.ts";
 import { Node, type NodeOptions } from "../../../lib/consensus/node/node.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
-import { freePort } from "../../e2e/ports.ts";
+import { freePort, isFree } from "../../e2e/ports.ts";
 import { Register } from "../multiraft/cluster.ts";
 
 /** Time for anything that a test waits for. */
@@ -110,14 +110,5 @@ export class Nodes {
 
   role(name: string): string {
     return this.running.get(name)!.status().role;
-  }
-}
-
-function isFree(port: number): boolean {
-  try {
-    Deno.listen({ hostname: "127.0.0.1", port }).close();
-    return true;
-  } catch {
-    return false;
   }
 }

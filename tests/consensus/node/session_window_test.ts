@@ -1,5 +1,5 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { EMPTY_BYTES, textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/bytes.ts";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -7,9 +7,9 @@ import { GroupService } from "../../../lib/consensus/node/group_service.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
 import { SessionWindow } from "../../../lib/consensus/node/session_window.ts";
-import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { answerText } from "../multiraft/answer_text.ts";
+import { Echo } from "./echo.ts";
 
 async function turn(): Promise<void> {
   for (let at = 0; at < 5; at += 1) await Promise.resolve();
@@ -57,27 +57,10 @@ Deno.test("a command that never finds room is refused for certain, and leaves it
   assertEquals(await window.take(clock.monotonicMs() + 50), 2);
 });
 
-/** Counts its commands, and the copies of each. */
-class Counter implements StateMachine {
-  readonly executed = new Map<string, number>();
-  apply(command: Uint8Array): Uint8Array {
-    const text = textOf(command);
-    this.executed.set(text, (this.executed.get(text) ?? 0) + 1);
-    return command;
-  }
-  query(): Uint8Array {
-    return EMPTY_BYTES;
-  }
-  snapshot(): Uint8Array {
-    return EMPTY_BYTES;
-  }
-  restore(): void {}
-}
-
 Deno.test("a thousand commands in flight at one node are all carried out, each once", async () => {
   const clock = new VirtualClock();
   const random = new Prng(11);
-  const counter = new Counter();
+  const counter = new Echo();
   const machine = new SessionMachine(counter);
   let index = 0;
   /** Commands reach the log in any order, and some answers are lost. */
@@ -100,6 +83,6 @@ Deno.test("a thousand commands in flight at one node are all carried out, each o
     Promise.all(texts.map((text) => service.command(utf8(text)))),
   );
   assertEquals(answers.map(answerText), texts);
-  assertEquals([...counter.executed.values()].every((count) => count === 1), true);
-  assertEquals(counter.executed.size, texts.length);
+  assertEquals([...counter.times.values()].every((count) => count === 1), true);
+  assertEquals(counter.times.size, texts.length);
 });

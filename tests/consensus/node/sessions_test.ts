@@ -1,6 +1,5 @@
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { equalBytes, textOf, utf8 } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -17,6 +16,7 @@ import {
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { answerText } from "../multiraft/answer_text.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
+import { codeOf } from "../../refusals.ts";
 
 /** Appends every command to a text and answers with all of it. */
 class Journal implements StateMachine {
@@ -91,10 +91,6 @@ Deno.test("an entry of one command, as it was written before there were batches,
   assertEquals(commandsOf(entry).map(textOf), ["c"]);
   assertEquals(describeSessionCommand(entry, textOf), `c (session ${session}, request 3)`);
 });
-
-function codeOf(run: () => unknown): string {
-  return assertThrows(run, TrilogError).code;
-}
 
 Deno.test("a repeated request gets the first answer and has no second effect", () => {
   const log = new Log();

@@ -16,18 +16,9 @@ import {
   storeSnapshot,
 } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
+import { codeOf } from "../../refusals.ts";
 
 const vote = (term: number) => ({ term, vote: "r2", commit: 0 });
-
-function codeOf(act: () => unknown): string {
-  try {
-    act();
-  } catch (thrown) {
-    if (thrown instanceof TrilogError) return thrown.code;
-    throw thrown;
-  }
-  return "none";
-}
 
 /** Leaves `bytes` of space. */
 function fill(disk: JournalDisk, bytes: number): void {

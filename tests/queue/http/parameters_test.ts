@@ -2,19 +2,10 @@ import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Parameters } from "../../../lib/queue/http/parameters.ts";
+import { codeOf } from "../../refusals.ts";
 
 function of(query: string, body: string | Uint8Array = ""): Parameters {
   return Parameters.of({ query, body: typeof body === "string" ? utf8(body) : body });
-}
-
-function codeOf(act: () => unknown): string {
-  try {
-    act();
-  } catch (thrown) {
-    if (thrown instanceof TrilogError) return thrown.code;
-    throw thrown;
-  }
-  return "no error";
 }
 
 Deno.test("parameters come from the query string, from a JSON body, or some from each", () => {

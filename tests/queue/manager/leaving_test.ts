@@ -12,10 +12,7 @@ import { numbered } from "../../../lib/queue/metadata/state.ts";
 import { addUser, usersVersion } from "../../../lib/queue/metadata/users.ts";
 import { assignmentsView } from "../../../lib/queue/metadata/views.ts";
 import { type Cluster, clusterOf, verifiersOf } from "../metadata/fixture.ts";
-
-function refusal(act: () => unknown): string {
-  return assertThrows(act, TrilogError).code;
-}
+import { codeOf } from "../../refusals.ts";
 
 /** Three brokers with `t/0`, whose voters were reported, and more brokers. */
 function reported(brokers: number): Cluster {
@@ -43,10 +40,10 @@ const wish = { topic: "t", partition: 0, epoch: 1, endOffset: 50, quorums: [] };
 Deno.test("a broker is drained only where its replicas have somewhere to go", () => {
   const cluster = reported(4);
   const draining = (broker: string, draining = true) => cluster.run(drain, { broker, draining });
-  assertEquals(refusal(() => draining("b9")), "no_such_broker");
+  assertEquals(codeOf(() => draining("b9")), "no_such_broker");
   draining("b4");
   assertEquals([...cluster.machine.state.draining], ["b4"]);
-  assertEquals(refusal(() => draining("b1")), "not_enough_brokers");
+  assertEquals(codeOf(() => draining("b1")), "not_enough_brokers");
   draining("b4", false);
   draining("b1");
   assertEquals(cluster.partition("t").replicas.at(-1), "r-b1", "it leads last");
@@ -69,11 +66,11 @@ Deno.test("without three brokers that stay no topic is made, and the third of th
   assertEquals(held(four.machine.state, "r-b4"), 0, "a dead broker is taken before a drained one");
   const three = clusterOf(3);
   const draining = (broker: string) => three.run(drain, { broker, draining: true });
-  assertEquals(refusal(() => draining("b3")), "not_enough_brokers", "it holds nothing");
+  assertEquals(codeOf(() => draining("b3")), "not_enough_brokers", "it holds nothing");
   three.register("b4");
   draining("b3");
   three.run(removeBroker, { broker: "b4" });
-  assertEquals(refusal(() => three.createTopic("t", 1)), "not_enough_brokers");
+  assertEquals(codeOf(() => three.createTopic("t", 1)), "not_enough_brokers");
   three.run(drain, { broker: "b3", draining: false });
   three.createTopic("t", 1);
 });
@@ -86,8 +83,8 @@ Deno.test("a partition is not moved to a broker that cannot make a replica", () 
     cluster.run(place, { topic: "t", partition: 0, brokers });
   };
   const { version } = cluster.machine.state;
-  assertEquals(refusal(() => moveTo("b1", "b2", "b4")), "unavailable", "dead");
-  assertEquals(refusal(() => moveTo("b1", "b2", "b5")), "unavailable", "drained");
+  assertEquals(codeOf(() => moveTo("b1", "b2", "b4")), "unavailable", "dead");
+  assertEquals(codeOf(() => moveTo("b1", "b2", "b5")), "unavailable", "drained");
   assertEquals(cluster.machine.state.version, version);
   cluster.declareDead("r-b3");
   moveTo("b2", "b1", "b3");
@@ -97,12 +94,12 @@ Deno.test("a partition is not moved to a broker that cannot make a replica", () 
 Deno.test("a broker with replicas is not removed, one without is never admitted again", () => {
   const cluster = reported(4);
   const remove = (broker: string) => cluster.run(removeBroker, { broker });
-  assertEquals(refusal(() => remove("b1")), "invalid_argument");
-  assertEquals(refusal(() => remove("b9")), "no_such_broker");
+  assertEquals(codeOf(() => remove("b1")), "invalid_argument");
+  assertEquals(codeOf(() => remove("b9")), "no_such_broker");
   remove("b4");
   assertEquals(cluster.machine.state.brokers.has("b4"), false);
-  assertEquals(refusal(() => cluster.register("b4")), "superseded");
-  assertEquals(refusal(() => cluster.register("other", "r-b4")), "superseded");
+  assertEquals(codeOf(() => cluster.register("b4")), "superseded");
+  assertEquals(codeOf(() => cluster.register("other", "r-b4")), "superseded");
   cluster.register("b4", "another-identity");
   assertEquals(assignmentsView(cluster.machine.state, "r-b1").superseded, ["r-b4"]);
 });
@@ -119,18 +116,18 @@ Deno.test("a partition is recovered only without a majority, from a living repli
   const cluster = reported(4);
   const from = (survivor: string, more = {}) =>
     cluster.run(recover, { ...wish, survivor, ...more });
-  assertEquals(refusal(() => from("r-b1")), "invalid_argument");
+  assertEquals(codeOf(() => from("r-b1")), "invalid_argument");
   cluster.declareDead("r-b2");
-  assertEquals(refusal(() => from("r-b1")), "invalid_argument");
+  assertEquals(codeOf(() => from("r-b1")), "invalid_argument");
   cluster.declareDead("r-b3");
   for (const survivor of ["r-b2", "r-b4", "r-b9"]) {
-    assertEquals(refusal(() => from(survivor)), "invalid_argument");
+    assertEquals(codeOf(() => from(survivor)), "invalid_argument");
   }
-  assertEquals(refusal(() => from("r-b1", { epoch: 2 })), "invalid_argument");
-  assertEquals(refusal(() => from("r-b1", { topic: "u" })), "no_such_topic");
-  assertEquals(refusal(() => from("r-b1", { partition: 1 })), "no_such_partition");
+  assertEquals(codeOf(() => from("r-b1", { epoch: 2 })), "invalid_argument");
+  assertEquals(codeOf(() => from("r-b1", { topic: "u" })), "no_such_topic");
+  assertEquals(codeOf(() => from("r-b1", { partition: 1 })), "no_such_partition");
   from("r-b1");
-  assertEquals(refusal(() => from("r-b1")), "invalid_argument");
+  assertEquals(codeOf(() => from("r-b1")), "invalid_argument");
 });
 
 Deno.test("a quarantined replica is no living one: the complete third goes on without loss", () => {
@@ -143,11 +140,11 @@ Deno.test("a quarantined replica is no living one: the complete third goes on wi
   };
   // The leader has rotted, another has lost its disk, the third has everything.
   quarantine(true);
-  assertEquals(refusal(() => from("r-b3")), "invalid_argument", "b2 and b3 are a majority");
+  assertEquals(codeOf(() => from("r-b3")), "invalid_argument", "b2 and b3 are a majority");
   cluster.register("b2", "r-b2-again");
-  assertEquals(refusal(() => from("r-b1")), "invalid_argument", "it is quarantined");
+  assertEquals(codeOf(() => from("r-b1")), "invalid_argument", "it is quarantined");
   quarantine(false);
-  assertEquals(refusal(() => from("r-b3")), "invalid_argument", "it was rebuilt");
+  assertEquals(codeOf(() => from("r-b3")), "invalid_argument", "it was rebuilt");
   quarantine(true);
   from("r-b3");
   assertEquals([cluster.partition("t").epoch, cluster.partition("t").quarantined], [2, []]);

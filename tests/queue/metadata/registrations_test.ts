@@ -1,5 +1,4 @@
 import { assertEquals, assertNotEquals } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
@@ -16,16 +15,7 @@ import {
   type RegistrationKind,
 } from "../../../lib/queue/protocol/registrations.ts";
 import { type Cluster, clusterOf } from "./fixture.ts";
-
-function codeOf(act: () => unknown): string {
-  try {
-    act();
-  } catch (thrown) {
-    if (thrown instanceof TrilogError) return thrown.code;
-    throw thrown;
-  }
-  return "no error";
-}
+import { codeOf } from "../../refusals.ts";
 
 function add(cluster: Cluster, kind: RegistrationKind, topic: string, requestId = ""): number {
   return cluster.run(register, { kind, topic, partition: null, mayMakeTopic: true }, requestId).id;
