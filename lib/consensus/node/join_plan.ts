@@ -154,18 +154,35 @@ function planPromotion(
   { status, isOpen }: JoinView,
   others: readonly ReplicaId[],
 ): JoinStep {
-  if (isOpen && others.length === 0) return { kind: "nothing" };
-  if (!hasCaughtUp(request.replicaId, status)) return { kind: "wait" };
   const { voters, learners, nodes } = status.membership;
+  const holders = others.filter((id) => voters.includes(id));
+  if (isOpen && holders.length === 0) return planCopy(request, status.membership, others);
+  if (!hasCaughtUp(request.replicaId, status)) return { kind: "wait" };
   const leaving = [...others, request.replicaId];
   const stays = (id: ReplicaId) => !leaving.includes(id);
-  const holders = others.filter((id) => voters.includes(id));
   const target = {
     voters: [...voters.filter(stays), request.replicaId],
     learners: learners.filter(stays),
     nodes: { ...nodes, [request.replicaId]: infoOf(request) },
   };
   const why = holders.length === 0 ? "a new voter" : `takes the place of ${holders.join(", ")}`;
+  return { kind: "change", target, why };
+}
+
+/** A member that stays without a vote: its address changed, or its name's former holder lost its vote. */
+function planCopy(
+  request: JoinRequest,
+  { voters, learners, nodes }: Membership,
+  others: readonly ReplicaId[],
+): JoinStep {
+  const hasMoved = nodes[request.replicaId].address !== request.address;
+  if (!hasMoved && others.length === 0) return { kind: "nothing" };
+  const target = {
+    voters,
+    learners: learners.filter((id) => !others.includes(id)),
+    nodes: { ...nodes, [request.replicaId]: infoOf(request) },
+  };
+  const why = hasMoved ? "address changed" : `takes the place of ${others.join(", ")}`;
   return { kind: "change", target, why };
 }
 

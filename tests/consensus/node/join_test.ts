@@ -71,8 +71,10 @@ function plan(
   request: JoinRequest,
   status: RaftStatus,
   invitation: JoinView["invitation"] = null,
+  isOpen = false,
 ) {
   return planJoin(request, {
+    isOpen,
     status,
     silentMs: (id) => NOW_MS - (status.progress.find((other) => other.id === id)?.lastHeardMs ?? 0),
     electionTimeoutMs: TIMEOUT_MS,
@@ -266,4 +268,25 @@ Deno.test("a stranger and the last voter are not removed, and no member is durin
   assertEquals(removal("a1", statusOf(lone)).kind, "refuse");
   assertEquals(removal("a3", statusOf({ ...full, outgoing: ["aaaa1111"] })).kind, "wait");
   assertEquals(removal("a3", { ...statusOf(full), membershipIndex: 101 }).kind, "wait");
+});
+
+Deno.test("of equal servers one without a vote is entered at its new address, and gets no vote by that", () => {
+  const [voters, learners] = [["aaaa1111"], ["cccc3333"]];
+  const status = statusOf({ ...full, voters, learners });
+  const request = { name: "a3", replicaId: "cccc3333", address: "h:3" };
+  assertEquals(plan(request, status, null, true), { kind: "nothing" });
+  const moved = { ...nodes, cccc3333: { name: "a3", address: "h:9" } };
+  assertEquals(plan({ ...request, address: "h:9" }, status, null, true), {
+    kind: "change",
+    target: { voters, learners, nodes: moved },
+    why: "address changed",
+  });
+});
+
+Deno.test("of equal servers one that takes the name of a member without a vote gets none", () => {
+  const voters = ["aaaa1111"];
+  const status = statusOf({ ...learning, voters, learners: ["cccc3333", "dddd4444"] }, silent);
+  const step = plan(wiped, status, null, true);
+  const target = step.kind === "change" ? step.target : null;
+  assertEquals([target?.voters, target?.learners], [voters, ["dddd4444"]]);
 });
