@@ -225,6 +225,7 @@ export class ServerProcess {
 
   /** Closes groups, connections and the data directory, in that order. */
   async stop(): Promise<void> {
+    this.rpc.isStopping = true;
     this.host.stop();
     this.storeTimer?.cancel();
     if (this.options.neighbour === undefined) await this.mux.close(STOP_GRACE_MS);

@@ -60,6 +60,8 @@ export class RpcServer {
   running = 0;
   /** Serves what this one does not, where two kinds of server share a port. */
   neighbour: RpcServer | null = null;
+  /** Its process is ending: whatever is unavailable here now may be had of another server. */
+  isStopping = false;
 
   constructor(readonly options: RpcServerOptions) {}
 
@@ -183,7 +185,14 @@ export class RpcSession {
         error: thrown instanceof Error ? thrown.stack ?? thrown.message : String(thrown),
       });
     }
-    this.fail(id, toTrilogError(thrown));
+    const error = toTrilogError(thrown);
+    const { isStopping, neighbour } = this.server;
+    // The server's own clients give up when they are closed; those that it serves must not.
+    const mayPass = error.code === "unavailable" && (isStopping || neighbour?.isStopping);
+    this.fail(
+      id,
+      mayPass ? new TrilogError(error.code, error.message, { leader: error.leader }) : error,
+    );
   }
 
   private fail(id: number, error: TrilogError): void {

@@ -51,3 +51,21 @@ Deno.test("whoever names none is judged by both", async () => {
     for (const node of [peer, host, guest]) await node.close();
   }
 });
+
+Deno.test("a caller may try again where the part that has stopped could not pass its call on", async () => {
+  const host = new TestNode({ replicaId: "m1" });
+  const guest = new TestNode({ replicaId: "b1" });
+  host.rpc.neighbour = guest.rpc;
+  const [own, client] = [newClient(), newClient()];
+  guest.rpc.handle("pass on", () => own.call(host.address, "echo", 1, { deadlineMs: 5_000 }));
+  guest.rpc.isStopping = true;
+  own.close();
+  try {
+    const call = () => client.call(host.address, "pass on", 1, { deadlineMs: 5_000 });
+    const { code, retryable } = await assertRejects(call, TrilogError, "was closed");
+    assertEquals([code, retryable], ["unavailable", true]);
+  } finally {
+    client.close();
+    for (const node of [host, guest]) await node.close();
+  }
+});
