@@ -58,10 +58,8 @@ export class QueueMessages implements Messages {
     }
   }
 
-  /** The copy names its source, and goes to the same partition whenever it is sent again. */
-  async bury(topic: string, lane: Lane, record: BatchRecord, tries: number): Promise<void> {
-    const { queue } = this;
-    const { partitions } = await queue.topic(topic);
+  /** The copy names its source. */
+  async bury(place: Place, lane: Lane, record: BatchRecord, tries: number): Promise<void> {
     const source = {
       "trilog-dead-topic": lane.topic,
       "trilog-dead-partition": String(lane.partition),
@@ -73,7 +71,6 @@ export class QueueMessages implements Messages {
     const message = { ...record, headers: [...record.headers, ...headers] };
     const names = [lane.groupId, lane.group].flatMap((name) => [...utf8(name)]);
     const identity = mixOf(...names, record.offset) * 2 ** 20 + record.offset % 2 ** 20;
-    const partition = record.offset % partitions.length;
-    await sendOneMessage(queue, topic, partition, message, identity, REQUEST_MS);
+    await sendOneMessage(this.queue, place.topic, place.partition, message, identity, REQUEST_MS);
   }
 }

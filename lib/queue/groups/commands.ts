@@ -34,6 +34,8 @@ const shapes = {
   begin: t.record({ group: t.name, partitions: t.list(begunPartition) }),
   /** What became of jobs, of all groups that the leader has heard of in a turn. */
   work: t.record({ lanes: t.list(changedLane) }),
+  /** Before the first copy of a lane's dead jobs: how many partitions their topic has. */
+  spread_letters: t.record({ lane: t.whole, partitions: t.whole }),
   delete_group: t.record({ group: t.name }),
   /** Topics were deleted: forgets what groups had in these partitions. */
   forget: t.record({ groupIds: t.list(t.token) }),
@@ -154,6 +156,7 @@ const codes: { readonly [K in Kind]: number } = {
   closed_transactions: 17,
   hold_offsets: 18,
   close_transactions: 19,
+  spread_letters: 20,
 };
 const kindOf = new Map(Object.entries(codes).map(([kind, code]) => [code, kind as Kind]));
 

@@ -111,6 +111,7 @@ export class Coordinator {
       clock,
       machine,
       messages,
+      run: (command) => this.run(command),
       end: (lane, kind, from, to) => this.order(lane, kind, from, to),
       onFailed: ({ group }, thrown) => {
         const reason = toTrilogError(thrown).message;

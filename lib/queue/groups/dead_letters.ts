@@ -1,10 +1,11 @@
 /**
  * Copies dead jobs to the topic that their group names for them, and then finishes them. What a crash
- * interrupts is done again: the copy has the same identity, so that its partition recognises it. A job
- * that cannot be copied stays dead, and holds up no other.
+ * interrupts is done again: the copy has the same identity and the same partition, which recognises it.
+ * A job that cannot be copied stays dead, and holds up no other.
  */
 
 import type { Clock } from "../../base/clock.ts";
+import type { HomeCommand } from "./commands.ts";
 import { endOf } from "./lane_supply.ts";
 import type { GroupMachine, Lane } from "./machine.ts";
 import type { Messages } from "./messages.ts";
@@ -13,6 +14,7 @@ export interface DeadLettersOptions {
   readonly clock: Pick<Clock, "after">;
   readonly machine: GroupMachine;
   readonly messages: Messages;
+  readonly run: (command: HomeCommand) => Promise<unknown>;
   readonly end: (lane: Lane, kind: "finish" | "lose", from: number, to: number) => Promise<void>;
   readonly onFailed: (lane: Lane, thrown: unknown) => void;
 }
@@ -46,7 +48,7 @@ export class DeadLetters {
 
   /** Those that one read brings. */
   private async buryNext(topic: string, lane: Lane): Promise<void> {
-    const { messages, end } = this.options;
+    const { messages, run, end } = this.options;
     const { table } = lane;
     const deadFrom = (from: number) => table.list(from).find(({ state }) => state === "dead");
     const { from, to } = deadFrom(this.resumes.get(lane) ?? 0) ?? deadFrom(0)!;
@@ -54,13 +56,19 @@ export class DeadLetters {
     const kept = part.records[0]?.offset ?? endOf(part);
     // Retention or a compaction has taken their messages.
     if (kept > from) return await end(lane, "lose", from, Math.min(to, kept));
+    const places = await messages.partitions(topic);
+    if (table.letterPartitions === 0) {
+      await run({ kind: "spread_letters", lane: lane.number, partitions: places.length });
+    }
     const copied: number[] = [];
     try {
       for (const record of part.records) {
         const job = table.at(record.offset);
-        if (job?.state !== "dead") continue;
+        if (job?.state !== "dead" || table.letterPartitions === 0) continue;
         this.resumes.set(lane, record.offset + 1);
-        await messages.bury(topic, lane, record, job.tries);
+        // The group may have got another topic since, with fewer partitions.
+        const place = places[record.offset % table.letterPartitions % places.length];
+        await messages.bury(place, lane, record, job.tries);
         copied.push(record.offset);
       }
     } finally {

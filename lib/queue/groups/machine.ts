@@ -273,6 +273,9 @@ export class GroupMachine implements StateMachine {
           for (const change of decodeChanges(changes)) table?.apply(change, context);
         }
         return true;
+      case "spread_letters":
+        this.lanes.get(command.lane)?.table.noteLetterPartitions(command.partitions);
+        return true;
       case "delete_group":
         for (const lane of this.groups.get(command.group)?.lanes.values() ?? []) {
           this.lanes.delete(lane.number);

@@ -11,5 +11,5 @@ export interface Messages {
   offset(place: Place, at: "earliest" | "latest"): Promise<number>;
   read(place: Place, offset: number): Promise<Part>;
   /** Sends a copy of a dead job; to send it again changes nothing. */
-  bury(topic: string, lane: Lane, record: BatchRecord, tries: number): Promise<void>;
+  bury(place: Place, lane: Lane, record: BatchRecord, tries: number): Promise<void>;
 }

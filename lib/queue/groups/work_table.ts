@@ -45,6 +45,7 @@ export class WorkTable {
   private readonly counts: Record<JobState, number>;
   /** Messages that were gone before their work was done. */
   private lostCount: number;
+  private letterCount: number;
 
   private constructor(stored: StoredTable) {
     this.jobs = new SpanMap(stored.first);
@@ -56,11 +57,18 @@ export class WorkTable {
     }
     this.counts.finished = finished;
     this.lostCount = lost;
+    this.letterCount = stored.letterPartitions;
   }
 
   /** A group that begins at an offset. */
   static beginAt(first: number): WorkTable {
-    return new WorkTable({ first, finished: 0, lost: 0, jobs: new Uint8Array(0) });
+    return new WorkTable({
+      first,
+      finished: 0,
+      lost: 0,
+      jobs: new Uint8Array(0),
+      letterPartitions: 0,
+    });
   }
 
   /** One that goes on where a backup was made. */
@@ -69,7 +77,7 @@ export class WorkTable {
     for (const { count, state, tries, stampMs } of jobs) {
       if (count > 0) map.append(map.to + count, tagOf(state, tries), stampMs);
     }
-    return new WorkTable({ first, finished, lost, jobs: writeJobs(map) });
+    return new WorkTable({ first, finished, lost, jobs: writeJobs(map), letterPartitions: 0 });
   }
 
   /** What {@link of} needs. */
@@ -97,6 +105,18 @@ export class WorkTable {
   /** Jobs that were lost. */
   get lost(): number {
     return this.lostCount;
+  }
+
+  /**
+   * Partitions that the copies of dead jobs are spread over; 0: not noted yet. It stays while any job is
+   * dead, so that a copy that is sent again goes where the first went, also when the topic has grown.
+   */
+  get letterPartitions(): number {
+    return this.letterCount;
+  }
+
+  noteLetterPartitions(count: number): void {
+    if (this.counts.dead > 0) this.letterCount ||= count;
   }
 
   /** How many jobs are in a state; of `finished` all that ever were. */
@@ -153,14 +173,21 @@ export class WorkTable {
       if (kind === "defer" && state === "waiting") this.set(jobs, "waiting", tries, untilMs);
       if (kind === "revive" && state === "dead") this.set(jobs, "waiting", 0, 0);
     }
+    if (this.counts.dead === 0) this.letterCount = 0;
     const [head] = this.jobs.spans();
     if (head !== undefined && jobsOf(head).state === "finished") this.jobs.dropBefore(head.to);
   }
 
   /** Canonical: equal tables give equal bytes. */
   store(): Packable {
-    const { first, counts: { finished }, lostCount: lost } = this;
-    return storedTable.encode({ first, finished, lost, jobs: writeJobs(this.jobs) });
+    const { first, counts: { finished }, lostCount: lost, letterPartitions } = this;
+    return storedTable.encode({
+      first,
+      finished,
+      lost,
+      jobs: writeJobs(this.jobs),
+      letterPartitions,
+    });
   }
 
   /** The table that `store` described; throws `malformed`. */
@@ -188,7 +215,16 @@ export class WorkTable {
   }
 }
 
-const storedTable = t.record({ first: t.whole, finished: t.whole, lost: t.whole, jobs: t.binary });
+const storedTable = t.grown(
+  t.record({
+    first: t.whole,
+    finished: t.whole,
+    lost: t.whole,
+    jobs: t.binary,
+    letterPartitions: t.whole,
+  }),
+  { fields: 4, added: [0] },
+);
 type StoredTable = t.Decoded<typeof storedTable>;
 
 function tagOf(state: JobState, tries: number): number {

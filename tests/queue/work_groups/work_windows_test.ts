@@ -95,13 +95,39 @@ Deno.test("a dead letter whose end is not noted is copied again by the next lead
   const world = filled(1, { deadLetters: "dead" });
   const [job] = await ask(world, "a", TAKE);
   await ask(world, "a", { results: [resultOf(job, "reject")] });
-  world.fault = () => "lost";
+  world.fault = () => world.buried.length > 0 ? "lost" : "none";
   await world.run(1_000);
   assertEquals([world.buried, world.table().count("dead")], [[0], 1]);
   world.fault = () => "none";
   world.newLeader();
   await world.run(1_000);
   assertEquals([world.buried, world.table().count("dead")], [[0, 0], 0]);
+});
+
+Deno.test("a dead letter goes to the same partition again, although its topic has grown", async () => {
+  const world = filled(6, { deadLetters: "dead" }, 2);
+  const jobs = await ask(world, "a", TAKE);
+  await ask(world, "a", { results: [resultOf(jobs[3], "reject")] });
+  world.fault = () => world.buried.length > 0 ? "lost" : "none";
+  await world.run(1_000);
+  world.topic.push([]);
+  world.machine.restore(world.machine.snapshot());
+  world.fault = () => "none";
+  world.newLeader();
+  await world.run(1_000);
+  assertEquals([world.buried, world.buriedIn], [[3, 3], [1, 1]]);
+  await ask(world, "a", { results: [resultOf(jobs[5], "reject")] });
+  await world.run(1_000);
+  assertEquals(world.buriedIn, [1, 1, 2], "later ones use the new partition");
+});
+
+Deno.test("no dead letter leaves before the log has its partition", async () => {
+  const world = filled(1, { deadLetters: "dead" });
+  const [job] = await ask(world, "a", TAKE);
+  await ask(world, "a", { results: [resultOf(job, "reject")] });
+  world.fault = () => "lost";
+  await world.run(1_000);
+  assertEquals([world.buried, world.table().count("dead")], [[], 1]);
 });
 
 Deno.test("a dead job that cannot be copied stays, and holds up no other, of any group", async () => {

@@ -43,6 +43,8 @@ export class WorkWorld {
   isCutOff = false;
   /** Offsets of the dead letters, as they came. */
   readonly buried: number[] = [];
+  /** Their partitions. */
+  readonly buriedIn: number[] = [];
   /** Whether a dead letter is refused. */
   refuses: (group: string, offset: number) => boolean = () => false;
   /** Reads so far that found messages. */
@@ -102,11 +104,12 @@ export class WorkWorld {
         offset: ({ partition }, at) =>
           Promise.resolve(at === "latest" ? this.topic[partition].length : this.startOffset),
         read: ({ partition }, offset) => this.read(partition, offset),
-        bury: (_, { group }, { offset }) => {
+        bury: ({ partition }, { group }, { offset }) => {
           if (this.refuses(group, offset)) {
             return Promise.reject(new TrilogError("message_too_large", "Cannot copy: test"));
           }
           this.buried.push(offset);
+          this.buriedIn.push(partition);
           return Promise.resolve();
         },
       },
