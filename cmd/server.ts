@@ -6,6 +6,7 @@ import { DenoDisk } from "../lib/consensus/storage/deno_disk.ts";
 import { readIdentity } from "../lib/consensus/storage/identity.ts";
 import { randomIdentity } from "../lib/base/system_random.ts";
 import { prepareBroker } from "../lib/server/broker.ts";
+import { ClusterHttp } from "../lib/server/cluster_http.ts";
 import { checkPorts, Cores } from "../lib/server/deno_cores.ts";
 import { nameOfAddress, startServer } from "../lib/server/server.ts";
 import { defineCommand } from "../lib/tools/cli/command.ts";
@@ -108,7 +109,8 @@ export const command = defineCommand({
         join,
         manager,
         broker: { ...brokerSettings(flags, data.broker), rack },
-        http: { ...httpSettings(flags, shares, options.tls), isShared: true },
+        openHttp: (host) =>
+          new ClusterHttp({ ...httpSettings(flags, shares, options.tls), ...host, isShared: true }),
       });
       const cores = new Cores({
         ...options,

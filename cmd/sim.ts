@@ -11,7 +11,7 @@ import { DEFAULT_PLAN, type LabSystem, type RunPlan } from "../lib/tools/lab/eng
 import { Session } from "../lib/tools/lab/engine/session.ts";
 import { pageHtml } from "../lib/tools/lab/page_html.ts";
 import { DEPLOYMENT_FAULT_KINDS } from "../lib/tools/sim/deployment/options.ts";
-import { FAULT_KINDS, SYSTEMS } from "../lib/tools/sim/options.ts";
+import { FAULT_KINDS, isDeployment, SYSTEMS } from "../lib/tools/sim/options.ts";
 import { MACHINE_FAULTS } from "../lib/tools/sim/world_options.ts";
 import { shrink } from "../lib/tools/sim/shrink.ts";
 import {
@@ -60,6 +60,7 @@ export const command = defineCommand({
     ...listed(FAULT_KINDS),
     "Kinds of cluster:",
     ...listed(DEPLOYMENT_FAULT_KINDS),
+    "The system servers is the same with `trilog server`, which grows from one to three.",
     "",
     "--html writes the page of `trilog lab` with this run in it: the first that failed, or else",
     "the last one. It opens at the broken invariant.",
@@ -138,7 +139,7 @@ async function writePage(
   path: string,
   { seed, outcome, virtualMs }: SimResult,
 ): Promise<void> {
-  if (system === "cluster") return;
+  if (isDeployment(system)) return;
   const run = linkText({
     plan: planOf(system, seed, faults),
     atMs: outcome === "ok" ? 0 : virtualMs + 1,
@@ -153,7 +154,7 @@ function planOf(system: LabSystem, seed: number, faults: readonly string[] | und
 /** The broken rule in a sentence, as the page has it: the run is watched for that. */
 async function sentenceOf({ flags }: SimContext, { seed }: SimResult): Promise<string | null> {
   const { system, faults, tla } = flags;
-  if (system === "cluster" || tla !== undefined) return null;
+  if (isDeployment(system) || tla !== undefined) return null;
   const session = new Session(planOf(system, seed, faults));
   while (!await session.advance(Infinity));
   return session.ending?.failure?.sentence ?? null;
@@ -161,14 +162,14 @@ async function sentenceOf({ flags }: SimContext, { seed }: SimResult): Promise<s
 
 function overridesOf({ flags }: SimContext): SimOverrides {
   const { system, faults, tla, html } = flags;
-  if (html !== undefined && system === "cluster") {
+  if (html !== undefined && isDeployment(system)) {
     const state = "the page shows groups on bare hosts; choose atm, kv or queue";
-    throw new TrilogError("usage", `Cannot write --html of system cluster: ${state}`);
+    throw new TrilogError("usage", `Cannot write --html of system ${system}: ${state}`);
   }
-  if (tla !== undefined && system === "cluster") {
+  if (tla !== undefined && isDeployment(system)) {
     throw new TrilogError(
       "usage",
-      "Cannot write --tla of system cluster: its groups change members",
+      `Cannot write --tla of system ${system}: its groups change members`,
     );
   }
   if (faults === undefined && tla === undefined) return { options: { system } };

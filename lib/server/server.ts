@@ -11,16 +11,17 @@ import { every } from "../base/periodic.ts";
 import type { ProcessOptions } from "../consensus/multiraft/process.ts";
 import type { Call, RpcServer } from "../consensus/net/rpc.ts";
 import { HELLO_METHOD } from "../consensus/node/bootstrap.ts";
-import type { Node } from "../consensus/node/node.ts";
+import type { Node, NodeOptions } from "../consensus/node/node.ts";
 import { raftViewMethod } from "../consensus/node/raft_view.ts";
 import type { Disk } from "../consensus/storage/disk.ts";
 import { readIdentity } from "../consensus/storage/identity.ts";
 import { Access } from "../queue/access/access.ts";
 import type { Broker } from "../queue/broker/broker.ts";
 import type { BrokerOptions } from "../queue/broker/broker_options.ts";
+import type { MetadataMachine } from "../queue/metadata/machine.ts";
 import { metricsMethod } from "../queue/protocol/mod.ts";
 import { type KafkaSettings, startBroker } from "./broker.ts";
-import { ClusterHttp, type HttpSettings } from "./cluster_http.ts";
+import type { ClusterApiOptions } from "./cluster_api.ts";
 import { type ManagerSettings, startManager } from "./manager.ts";
 
 interface ServedDisk {
@@ -28,21 +29,30 @@ interface ServedDisk {
   readonly syncTimes: Histogram;
 }
 
+/** What the HTTP API has of its server. */
+export type HttpHost = Required<
+  Pick<ClusterApiOptions, "process" | "access" | "managers" | "ready">
+>;
+
 export interface ServerOptions extends Omit<ProcessOptions, "disk" | "syncTimes"> {
   readonly disks: { readonly manager: ServedDisk; readonly broker: ServedDisk };
   /** Servers of the cluster to join; with this one among them, all of these found it. */
   readonly join: readonly string[];
   readonly manager: ManagerSettings;
+  /** Of the manager's log, where they are not the usual ones. */
+  readonly managerSizes?: Pick<NodeOptions, "segmentBytes">;
   readonly broker:
-    & Pick<BrokerOptions, "rack" | "segmentBytes" | "journalBytes">
+    & Pick<BrokerOptions, "rack" | "segmentBytes" | "journalBytes" | "retentionEveryMs">
     & KafkaSettings;
-  readonly http: HttpSettings;
+  /** Has the port serve HTTP. The runtime reads requests on the real clock, the simulator on its own. */
+  readonly openHttp: (host: HttpHost) => { stop(): Promise<void> };
 }
 
 export interface StartedServer {
   /** Address really bound. */
   readonly address: string;
   readonly node: Node;
+  readonly metadata: MetadataMachine;
   readonly broker: Broker;
   stop(): Promise<void>;
 }
@@ -59,7 +69,7 @@ export function startServer(options: ServerOptions): StartedServer {
   const mayFound = !hasLostItsManager(options);
   const growth = { replaceAfterMs: settings.upkeep.replaceAfterMs, mayFound };
   const own = { ...common, ...disks.manager, peers, growth };
-  const manager = startManager(own, settings, access);
+  const manager = startManager(own, settings, access, options.managerSizes);
   const { node } = manager;
   const { process } = node;
   // By its own manager alone the broker registers once that belongs to the cluster.
@@ -74,13 +84,14 @@ export function startServer(options: ServerOptions): StartedServer {
   }
   serveBoth(process.rpc, broker.process.rpc);
   const { ready } = manager;
-  const http = new ClusterHttp({ ...options.http, process, access, managers, ready });
+  const http = options.openHttp({ process, access, managers, ready });
   const advice = adviseToJoin(node, options);
   if (options.maxLevel === 1) options.logger.warn("with --max-level 1 topics need three servers");
   void refuseOtherCluster(node, options);
   return {
     address: node.address,
     node,
+    metadata: manager.machine,
     broker,
     async stop() {
       advice.cancel();

@@ -17,20 +17,21 @@ import type { SimDisk } from "./disk.ts";
 
 /**
  * To be called before a write to `path`: says what it would take away that only the journal has
- * made durable, or returns null.
+ * made durable, or returns null. `root`: the owner's data directory.
  */
 export function lostByWrite(
   disk: SimDisk,
   owner: journal.JournalOwner,
   path: string,
   position: number,
+  root: string = "",
 ): string | null {
   if (position !== journal.PAGE_BYTES) return null;
   const numbers = Array.from({ length: journal.JOURNAL_FILES }, (_, at) => at + 1);
-  const file = numbers.find((number) => journalFile(number) === path);
+  const file = numbers.find((number) => joinPath(root, journalFile(number)) === path);
   if (file === undefined) return null;
   const lost = partsIn(disk.contentOf(path).seen, journal.journalSeed(owner, file))
-    .find((part) => !isDurable(disk, part));
+    .find((part) => !isDurable(disk, root, part));
   if (lost === undefined) return null;
   const { directory, segment, position: at, length } = lost;
   const place = `bytes ${at} to ${at + length} of segment ${segment} in ${
@@ -54,9 +55,10 @@ function partsIn(bytes: Uint8Array, seed: number): journal.Part[] {
 /** Whether a part lies on the medium, or its segment needs it no more. */
 function isDurable(
   disk: SimDisk,
+  root: string,
   { directory, segment, position, length, bytes }: journal.Part,
 ): boolean {
-  const path = groupDirectory(directory);
+  const path = joinPath(root, groupDirectory(directory));
   const newest = listSegments(disk, path).at(-1);
   if (newest?.number !== segment) return true;
   const { durable } = disk.contentOf(joinPath(path, segmentName(segment, newest.first)));

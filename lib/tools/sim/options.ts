@@ -11,8 +11,13 @@ const GROUP_SYSTEMS = ["atm", "kv", "queue"] as const;
 export type GroupSystemName = typeof GROUP_SYSTEMS[number];
 
 /** `cluster`: whole servers with managers and brokers, see `deployment/`. */
-export const SYSTEMS = [...GROUP_SYSTEMS, "cluster"] as const;
+export const SYSTEMS = [...GROUP_SYSTEMS, "cluster", "servers"] as const;
 export type SystemName = typeof SYSTEMS[number];
+
+/** Whether a system is a whole deployment, and not groups on bare hosts. */
+export function isDeployment(system: SystemName): system is Exclude<SystemName, GroupSystemName> {
+  return system === "cluster" || system === "servers";
+}
 
 export interface SimOptions extends WorldOptions {
   readonly system: GroupSystemName;

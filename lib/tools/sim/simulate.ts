@@ -5,6 +5,7 @@
 
 import type { DeploymentFault } from "./deployment/faults.ts";
 import { deploymentScheduleOf } from "./deployment/faults.ts";
+import { serverOptionsOf } from "./deployment/growth.ts";
 import {
   DEPLOYMENT_FAULT_KINDS,
   type DeploymentFaultKind,
@@ -13,7 +14,13 @@ import {
 import { DeploymentSimulation, MICROTASK_TURNS } from "./deployment/simulation.ts";
 import { type Fault, scheduleOf } from "./faults.ts";
 import { GroupSimulation } from "./group_simulation.ts";
-import { FAULT_KINDS, type FaultKind, type SimOptions, type SystemName } from "./options.ts";
+import {
+  FAULT_KINDS,
+  type FaultKind,
+  isDeployment,
+  type SimOptions,
+  type SystemName,
+} from "./options.ts";
 import { BrokenInvariant } from "./oracle.ts";
 import type { SimResult } from "./outcome.ts";
 import { Rejections } from "./rejections.ts";
@@ -39,7 +46,7 @@ export interface SimOverrides {
   readonly faults?: readonly AnyFault[];
   /** Called with every event: its virtual time and what it is. */
   readonly onEvent?: (atMs: number, label: string) => void;
-  /** Takes the run of the first group as a trace of the Raft specification; not of `cluster`. */
+  /** Takes the run of the first group as a trace of the Raft specification; not of a deployment. */
   readonly onTla?: TlaWriter;
 }
 
@@ -58,7 +65,7 @@ export interface Plan {
 /** The plan of a seed. */
 export function planOf(seed: number, { options: given = {}, faults }: SimOverrides = {}): Plan {
   const { system = "atm", kinds, ...rest } = given;
-  if (system === "cluster") {
+  if (isDeployment(system)) {
     const { faultsMs, faultEveryMs } = rest;
     const common: CommonOptions = {
       ...(faultsMs === undefined ? {} : { faultsMs }),
@@ -66,7 +73,7 @@ export function planOf(seed: number, { options: given = {}, faults }: SimOverrid
     };
     const own = DEPLOYMENT_FAULT_KINDS.filter((kind) => kinds?.includes(kind));
     const overrides = kinds === undefined ? common : { ...common, kinds: own };
-    const options = deploymentOptionsOf(seed, overrides);
+    const options = (system === "cluster" ? deploymentOptionsOf : serverOptionsOf)(seed, overrides);
     return {
       faults: faults ?? deploymentScheduleOf(seed, options),
       faultsMs: options.faultsMs,

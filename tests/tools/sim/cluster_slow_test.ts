@@ -19,7 +19,9 @@ Deno.test(`${CLUSTER_SEEDS} seeds of the whole cluster lose nothing and go on af
   }
   const silent = [...DEPLOYMENT_FAULT_KINDS, "loss", "cut"].filter((kind) => !fired.has(kind));
   assertEquals(silent, [], "every kind of fault must really have happened");
-  const rare = Object.entries(sums).filter(([, count]) => count < 20 * CLUSTER_SEEDS);
+  // Few jobs die, and only in the seeds whose work group has few retries.
+  const least = (name: string) => ["usedUp", "letters"].includes(name) ? 20 : 20 * CLUSTER_SEEDS;
+  const rare = Object.entries(sums).filter(([name, count]) => count < least(name));
   assertEquals(rare, [], "every kind of operation must really have happened");
 });
 

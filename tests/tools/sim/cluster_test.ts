@@ -33,3 +33,18 @@ Deno.test("transactions are seen whole or not at all while the programs that mak
   assertEquals({ outcome, detail }, { outcome: "ok", detail: "" });
   assert(operations.transactions > 20, `${operations.transactions}`);
 });
+
+Deno.test("one server grows to three under load and faults, also where the second loses its disk", async () => {
+  const options = { system: "servers", faultsMs: 6_000 } as const;
+  const { outcome, detail, faultsFired, operations } = await simulate(42, { options });
+  assertEquals({ outcome, detail }, { outcome: "ok", detail: "" });
+  assert(faultsFired.join >= 2 && faultsFired.lost_copy === 1, JSON.stringify(faultsFired));
+  assert(operations.byOthers > 4, `${operations.byOthers}`);
+});
+
+Deno.test("jobs that have used up their retries have one dead letter each, while servers join", async () => {
+  const options = { system: "servers", faultsMs: 6_000 } as const;
+  const { outcome, detail, operations } = await simulate(1, { options });
+  assertEquals({ outcome, detail }, { outcome: "ok", detail: "" });
+  assert(operations.usedUp > 0 && operations.letters > 0, JSON.stringify(operations));
+});

@@ -1,5 +1,5 @@
 /**
- * `deno task sim:night [--seeds N] [--from N] [--cores N] [--systems atm,kv,queue,cluster]
+ * `deno task sim:night [--seeds N] [--from N] [--cores N] [--systems atm,kv,queue,cluster,servers]
  * [--minutes N]`: many seeds of every system, divided among processes. A seed that fails is printed
  * at once. With `--minutes`, or by Ctrl-C, a run ends early. Each batch is noted in tests/README.md,
  * so that a run that is killed leaves its result.
@@ -9,7 +9,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { join } from "@std/path";
 import { readTextLines } from "../../../lib/tools/cli/lines.ts";
 import { exitStatus } from "../../../lib/tools/cli/program.ts";
-import { type SystemName, SYSTEMS } from "../../../lib/tools/sim/options.ts";
+import { isDeployment, type SystemName, SYSTEMS } from "../../../lib/tools/sim/options.ts";
 import { DENSE_FROM } from "../../../lib/tools/sim/seed_options.ts";
 import type { SimResult } from "../../../lib/tools/sim/simulate.ts";
 import { noteResult } from "../../readme_table.ts";
@@ -22,9 +22,9 @@ const MAIN = join(import.meta.dirname!, "../../../main.ts");
 const BATCH = 2_000;
 /** Of each system, where no number is given. */
 const SEEDS = 2_000;
-/** Seeds of the other systems to one of `cluster`. */
+/** Seeds of the other systems to one of a deployment. */
 const TO_ONE_CLUSTER = 50;
-/** First seed of `cluster` where none is given. */
+/** First seed of a deployment where none is given. */
 const CLUSTER_FROM = 10_001;
 
 interface Batch {
@@ -88,7 +88,7 @@ function* batches(): Generator<Batch> {
   for (let done = 0; done < seeds; done += size) {
     const count = Math.min(size, seeds - done);
     for (const system of systems) {
-      const share = system === "cluster" ? TO_ONE_CLUSTER : 1;
+      const share = isDeployment(system) ? TO_ONE_CLUSTER : 1;
       const [from, to] = [done, done + count].map((seeds) => Math.ceil(seeds / share));
       if (to > from) yield { system, from: firstOf(system) + from, count: to - from };
     }
@@ -97,7 +97,7 @@ function* batches(): Generator<Batch> {
 
 function firstOf(system: SystemName): number {
   if (args.from !== undefined) return Number(args.from);
-  return system === "cluster" ? CLUSTER_FROM : DENSE_FROM + 1;
+  return isDeployment(system) ? CLUSTER_FROM : DENSE_FROM + 1;
 }
 
 /** The commit that is checked out; marked where more than texts differs from it. */

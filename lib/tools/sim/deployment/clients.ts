@@ -5,6 +5,7 @@ import { sleep } from "../../../base/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { Sockets } from "../../../consensus/net/socket.ts";
+import type { BatchRecord } from "../../../queue/batch/batch_reader.ts";
 import { Client } from "../../../queue/client/client.ts";
 import type { Consumer } from "../../../queue/client/consumer.ts";
 import type { Producer } from "../../../queue/client/producer.ts";
@@ -246,11 +247,12 @@ export class ReaderProgram {
 
 const LONGEST_READER_PAUSE_MS = 4_000;
 
-/** Everything that a partition holds, read by the client library. */
+/** Everything that a partition holds, read by the client library; `text`: what is kept of a message. */
 export async function readAll(
   { client, clock }: ClientProcess,
   topic: string,
   partition: number,
+  text: (record: BatchRecord) => string = ({ value }) => textOf(value!),
 ): Promise<PartitionContent> {
   for (;;) {
     try {
@@ -260,7 +262,7 @@ export async function readAll(
       const values = new Map<number, string>();
       while (reader.offset < end) {
         const { records } = await reader.next();
-        for (const { offset, value } of records) values.set(offset, textOf(value!));
+        for (const record of records) values.set(record.offset, text(record));
       }
       return { startOffset, values };
     } catch (thrown) {

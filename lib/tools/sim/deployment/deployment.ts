@@ -11,9 +11,10 @@ import type { CrashKind } from "../disk.ts";
 import { Links } from "../links.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { SimStreams } from "../streams.ts";
-import type { Machine, Surroundings } from "./machine.ts";
-import type { DeploymentOptions } from "./options.ts";
-import { BrokerMachine, ManagerMachine } from "./servers.ts";
+import { type Machine, METADATA_GROUP, type Surroundings } from "./machine.ts";
+import type { DeploymentOptions, Growth } from "./options.ts";
+import { BrokerMachine, ManagerMachine, ServerMachine } from "./servers.ts";
+import { TwoVoters } from "./two_voters.ts";
 import { Oracles } from "./watched_host.ts";
 
 /** Shortest and longest time until a process that ended by itself is started again. */
@@ -27,12 +28,17 @@ export class Deployment implements Surroundings {
   readonly streams: SimStreams;
   readonly oracles = new Oracles();
   /** The first managers. */
-  readonly managers: readonly ManagerMachine[];
+  readonly managers: readonly (ManagerMachine | ServerMachine)[];
   /** Managers that take the places of others, or took them. */
   readonly newManagers: ManagerMachine[] = [];
   readonly brokers: readonly BrokerMachine[];
   /** Kinds of ends that happened, for the run's report. */
   readonly events = new Map<string, number>();
+  /** Groups of which a fault may have damaged a replica. */
+  readonly damagedGroups = new Set<string>();
+  private readonly twoVoters = new TwoVoters((group) =>
+    this.damagedGroups.has(group) || this.machines.some(({ damaged }) => damaged.has("*"))
+  );
   private readonly touchedMachines = new Set<Machine>();
   /** The first failure noticed inside an event; the next step ends the run with it. */
   private failure: unknown = null;
@@ -44,21 +50,41 @@ export class Deployment implements Surroundings {
   ) {
     this.links = new Links(random.fork(), options.links);
     this.streams = new SimStreams(this.links, random.fork());
-    this.managers = numbered(options.managers).map((number) => {
-      const { name, address } = infoOf(`m${number}`);
-      return new ManagerMachine(name, address, this, random.fork());
-    });
-    this.brokers = numbered(options.brokers + options.spares).map((number) => {
-      const { name, address } = infoOf(`b${number}`);
-      const rack = options.racks === 0 ? "" : `r${number % options.racks}`;
-      const broker = new BrokerMachine(name, address, this, random.fork(), rack);
-      if (number > options.brokers) {
+    if (options.growth === null) {
+      this.managers = numbered(options.managers).map((number) => {
+        const { name, address } = infoOf(`m${number}`);
+        return new ManagerMachine(name, address, this, random.fork());
+      });
+      this.brokers = this.newBrokers("b", BrokerMachine, options.brokers);
+    } else this.managers = this.brokers = this.newServers(options.growth);
+    scheduler.afterEachStep(() => this.checkTouched());
+  }
+
+  /** The first `members` of them are there from the beginning. */
+  private newBrokers<Made extends BrokerMachine>(
+    letter: string,
+    Kind: new (...options: ConstructorParameters<typeof BrokerMachine>) => Made,
+    members: number,
+  ): Made[] {
+    const { brokers, spares, racks } = this.options;
+    return numbered(brokers + spares).map((number) => {
+      const { name, address } = infoOf(`${letter}${number}`);
+      const rack = racks === 0 ? "" : `r${number % racks}`;
+      const broker = new Kind(name, address, this, this.random.fork(), rack);
+      if (number > members) {
         broker.part = "spare";
         broker.maxLevel = HIGHEST_LEVEL;
       }
       return broker;
     });
-    scheduler.afterEachStep(() => this.checkTouched());
+  }
+
+  private newServers({ founders: count }: Growth): ServerMachine[] {
+    const servers = this.newBrokers("s", ServerMachine, count);
+    const founders = servers.slice(0, count);
+    const join = count === 1 ? [] : founders.map(({ address }) => address);
+    for (const founder of founders) founder.join = join;
+    return servers;
   }
 
   get peers(): readonly NodeInfo[] {
@@ -66,18 +92,21 @@ export class Deployment implements Surroundings {
   }
 
   /** Managers that belong to the cluster, or are to join it. */
-  get presentManagers(): readonly ManagerMachine[] {
+  get presentManagers(): readonly (ManagerMachine | ServerMachine)[] {
     return [...this.managers, ...this.newManagers]
       .filter(({ part }) => part !== "spare" && part !== "gone");
   }
 
   /** The first managers and all brokers, as faults number them; then the new managers. */
   get machines(): readonly Machine[] {
+    if (this.options.growth !== null) return this.brokers;
     return [...this.managers, ...this.brokers, ...this.newManagers];
   }
 
   nameOf(replicaId: string): string {
-    const machine = this.machines.find(({ lastReplicaId }) => lastReplicaId === replicaId);
+    const machine = this.machines.find((machine) =>
+      machine.lastReplicaId === replicaId || machine.lastIdIn(METADATA_GROUP) === replicaId
+    );
     return machine?.name ?? replicaId;
   }
 
@@ -157,7 +186,7 @@ export class Deployment implements Surroundings {
   leader(group: string): { readonly machine: Machine; readonly replica: Replica } | null {
     let best: { machine: Machine; replica: Replica } | null = null;
     for (const machine of this.machines) {
-      const replica = machine.host?.replica(group);
+      const replica = machine.replica(group);
       if (!replica?.isLeader) continue;
       if (best === null || replica.raft.term > best.replica.raft.term) best = { machine, replica };
     }
@@ -182,8 +211,9 @@ export class Deployment implements Surroundings {
 
   private checkTouched(): void {
     for (const machine of this.touchedMachines) {
-      for (const replica of machine.host?.replicas() ?? []) {
+      for (const replica of machine.replicas()) {
         this.oracles.of(replica.group).check(replica);
+        if (this.options.growth !== null) this.twoVoters.check(replica);
       }
     }
     if (this.touchedMachines.size > 0) this.oracles.throwIfBroken();

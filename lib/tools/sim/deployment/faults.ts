@@ -37,10 +37,10 @@ export type OperatorFault =
     readonly retentionBytes: number;
   }
   /** One more partition. */
-  | { readonly kind: "grow"; readonly atMs: number; readonly topic: number }
+  | { readonly kind: "grow"; readonly atMs: number; readonly topic: number | "letters" }
   /** A topic that holds nothing is made, and deleted after a while. */
   | { readonly kind: "short_topic"; readonly atMs: number; readonly forMs: number }
-  /** A spare broker joins. */
+  /** A spare broker, or server, joins. */
   | { readonly kind: "join"; readonly atMs: number }
   /** A broker is drained, and removed once it is empty. */
   | { readonly kind: "retire"; readonly atMs: number; readonly broker: number }
@@ -87,6 +87,8 @@ export type DeploymentFault =
     readonly how: "kill" | "power";
     readonly forMs: number;
   }
+  /** The second of two servers loses its disk: it has copies only, and nothing may be missed. */
+  | { readonly kind: "lost_copy"; readonly atMs: number; readonly forMs: number }
   /** A server is stopped as by SIGTERM and started again. */
   | {
     readonly kind: "restart";
@@ -121,6 +123,8 @@ export function deploymentScheduleOf(seed: number, options: DeploymentOptions): 
     ...relocations(seed, options),
     ...upgrades(seed, options),
     ...workerFaults(seed, options),
+    ...letterFaults(options),
+    ...growthFaults(options),
   ];
   const inOrder = () => faults.sort((left, right) => left.atMs - right.atMs);
   if (faultEveryMs === null || kinds.length === 0) return inOrder();
@@ -130,6 +134,19 @@ export function deploymentScheduleOf(seed: number, options: DeploymentOptions): 
     if (atMs >= faultsMs) return inOrder();
     faults.push(draw(random, random.pick(kinds), atMs, options));
   }
+}
+
+/** The topic of dead letters grows while they are sent. */
+function letterFaults({ work, faultsMs }: DeploymentOptions): DeploymentFault[] {
+  if (!work?.hasLetters) return [];
+  return [0.3, 0.5, 0.7].map((part) => ({ kind: "grow", atMs: part * faultsMs, topic: "letters" }));
+}
+
+function growthFaults({ growth, electionTimeoutMs: forMs }: DeploymentOptions): DeploymentFault[] {
+  if (growth === null) return [];
+  const joins = growth.joinsAtMs.map((atMs) => ({ kind: "join" as const, atMs }));
+  const { secondIsLostAtMs: atMs } = growth;
+  return atMs === null ? joins : [...joins, { kind: "lost_copy", atMs, forMs }];
 }
 
 /** Kinds that have a schedule of their own. */

@@ -10,8 +10,7 @@ import { limits } from "../../../base/limits.ts";
 import { raftGroup } from "../../../queue/broker/hosting_notes.ts";
 import type { MetadataView } from "../../../queue/metadata/state.ts";
 import type { Deployment } from "./deployment.ts";
-import type { Machine } from "./machine.ts";
-import { METADATA_GROUP } from "./servers.ts";
+import { type Machine, METADATA_GROUP } from "./machine.ts";
 
 interface Damage {
   readonly machine: Machine;
@@ -46,8 +45,9 @@ export class GoodCopies {
   /** A machine's replica of a group is damaged, whatever the rule says. */
   note(machine: Machine, group: string): void {
     const lives = machine.lives.get(group) ?? 0;
-    this.damage.push({ machine, group, lives, replicaId: machine.lastReplicaId });
+    this.damage.push({ machine, group, lives, replicaId: machine.lastIdIn(group) });
     machine.damaged.add(group);
+    this.deployment.damagedGroups.add(group);
   }
 
   /** Whether any replica of a group may be damaged. */
@@ -83,25 +83,33 @@ export class GoodCopies {
   /** How many replicas of a group vote, as far as that is certain: of a recovered one, at first one. */
   private voters(group: string): number {
     const { options, metadata } = this.deployment;
-    if (group === METADATA_GROUP) return options.managers;
+    const led = this.deployment.leader(group)?.replica.raft;
+    // While they grow from one to three, the first is the only one that is certain.
+    if (options.growth !== null && (led === undefined || led.membership.outgoing.length > 0)) {
+      return 1;
+    }
+    if (group === METADATA_GROUP) {
+      return options.growth === null ? options.managers : led!.membership.voters.length;
+    }
     const placed = metadata?.partitionOf(group.slice(0, group.lastIndexOf("@")));
     const partition = placed?.topic.partitions[placed.partition];
-    const led = this.deployment.leader(group)?.replica.raft.membership.voters;
     const recorded = partition === undefined || partition.voters.length === 0
       ? partition?.founders
       : partition.voters;
-    const counts = [recorded, led].flatMap((voters) => voters === undefined ? [] : voters.length);
+    const counts = [recorded, led?.membership.voters].flatMap((voters) =>
+      voters === undefined ? [] : voters.length
+    );
     return Math.min(limits.partitionReplicas, ...counts);
   }
 
   private isRepaired({ machine, group, lives, replicaId }: Damage): boolean {
     if (group === METADATA_GROUP && machine.part === "gone") return true;
     const leader = this.deployment.leader(group)?.replica;
-    const id = machine.replicaId;
+    const id = machine.serverOf(group)?.directory.replicaId ?? null;
     if (leader === undefined || id === null) return false;
     const { voters, outgoing } = leader.raft.membership;
     if (outgoing.length > 0) return false;
-    const replica = machine.host?.replica(group);
+    const replica = machine.replica(group);
     const isNew = id !== replicaId || (machine.lives.get(group) ?? 0) > lives;
     if (!isNew || replica === undefined || !voters.includes(id)) return false;
     return replica.appliedIndex >= leader.raft.commitIndex;

@@ -2,8 +2,11 @@
 
 import { raftGroup } from "../../../queue/broker/hosting_notes.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
+import { votersAmong } from "../../../consensus/node/growth_plan.ts";
+import { copiesOf } from "../../../queue/metadata/copies.ts";
+import { votersOf } from "../../../queue/protocol/voters.ts";
 import type { Deployment } from "./deployment.ts";
-import { METADATA_GROUP } from "./servers.ts";
+import { METADATA_GROUP } from "./machine.ts";
 
 /** What keeps the deployment from being well; empty when nothing does. */
 export function complaints(deployment: Deployment): string[] {
@@ -17,7 +20,7 @@ export function complaints(deployment: Deployment): string[] {
 /** Every machine with its replicas, for finding out why a run makes no progress. */
 export function describe(deployment: Deployment): string {
   return deployment.machines.map((machine) => {
-    const replicas = [...machine.host?.replicas() ?? []].map((replica) => {
+    const replicas = machine.replicas().map((replica) => {
       const { role, term, commit, applied, last, membership, leader } = replica.status();
       const members = JSON.stringify({ ...membership, nodes: undefined });
       const rest = replica.quiescent ? ", quiescent" : "";
@@ -33,12 +36,14 @@ function managerComplaints(deployment: Deployment): string[] {
   const leader = deployment.leader(METADATA_GROUP)?.replica;
   if (leader === undefined) return ["the managers have no leader"];
   const managers = deployment.presentManagers;
-  const found = membersComplaint(leader, managers.map(({ replicaId }) => replicaId ?? "?"));
+  const ids = managers.map((one) => one.serverOf(METADATA_GROUP)?.directory.replicaId ?? "?");
+  const voters = deployment.options.growth === null ? ids.length : votersAmong(ids.length);
+  const found = membersComplaint(leader, ids, voters);
   if (found !== null) return [`managers: ${found}`];
-  const { nodes } = leader.raft.membership;
-  const moved = managers.find(({ replicaId, address }) => nodes[replicaId!].address !== address);
-  if (moved !== undefined) return [`${moved.name} is known at ${nodes[moved.replicaId!].address}`];
-  const replicas = managers.map(({ host }) => host?.replica(METADATA_GROUP));
+  const known = ids.map((id) => leader.raft.membership.nodes[id].address);
+  const moved = managers.findIndex(({ address }, at) => known[at] !== address);
+  if (moved >= 0) return [`${managers[moved].name} is known at ${known[moved]}`];
+  const replicas = managers.map((manager) => manager.replica(METADATA_GROUP));
   return levelComplaint(leader, replicas) ?? [];
 }
 
@@ -63,7 +68,10 @@ function partitionComplaints(deployment: Deployment): string[] {
       const label = `${topic.name}/${number} (${group})`;
       const leader = deployment.leader(group)?.replica;
       if (leader === undefined) return [`${label} has no leader`];
-      const members = membersComplaint(leader, partition.replicas);
+      const copies = partition.replicas.length;
+      if (copies < copiesOf(metadata!)) return [`${label} has ${copies} copies`];
+      const { length: voters } = votersOf(partition.replicas);
+      const members = membersComplaint(leader, partition.replicas, voters);
       if (members !== null) return [`${label}: ${members}`];
       const replicas = partition.replicas.map((id) =>
         deployment.brokers.find(({ replicaId }) => replicaId === id)?.host?.replica(group)
@@ -75,11 +83,16 @@ function partitionComplaints(deployment: Deployment): string[] {
   return tombstones === 0 ? found : [...found, `${tombstones} replicas are still to be deleted`];
 }
 
-function membersComplaint(leader: Replica, wanted: readonly string[]): string | null {
+/** `count` of the wanted members vote. */
+function membersComplaint(
+  leader: Replica,
+  wanted: readonly string[],
+  count: number,
+): string | null {
   const { voters, outgoing, learners } = leader.raft.membership;
-  const right = outgoing.length === 0 && learners.length === 0 &&
-    [...voters].sort().join() === [...wanted].sort().join();
-  return right ? null : `voters are ${voters.join()} and should be ${wanted.join()}`;
+  const right = outgoing.length === 0 && voters.length === count &&
+    [...voters, ...learners].sort().join() === [...wanted].sort().join();
+  return right ? null : `voters are ${voters.join()} and should be ${count} of ${wanted.join()}`;
 }
 
 /** All replicas have applied everything that the leader's log holds. */

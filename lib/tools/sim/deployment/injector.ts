@@ -3,7 +3,6 @@
 import { applyFault, type FaultTarget, starve } from "../machine_faults.ts";
 import { HIGHEST_LEVEL } from "../../../base/levels.ts";
 import type { Link } from "../faults.ts";
-import { listGroups } from "../../../consensus/storage/groups.ts";
 import { GROUPS_DIRECTORY, joinPath } from "../../../consensus/storage/layout.ts";
 import { goodLinks } from "../links.ts";
 import type { ConsumerSeat } from "./clients.ts";
@@ -118,10 +117,12 @@ export class DeploymentInjector {
         return this.replaceBuild(this.machineOf(fault), fault);
       case "join":
         return this.join();
+      case "lost_copy":
+        return this.loseCopy(fault.forMs);
       case "recover":
         return this.majorities.atRest(fault);
       case "new_address":
-        return this.changeAddress(this.machineOf(fault), fault);
+        return this.changeAddress(this.deployment.machineAt(fault.node), fault);
       case "new_manager":
         return this.operator.replaceManager(this.deployment.machineAt(fault.node));
       case "lost_move":
@@ -149,9 +150,16 @@ export class DeploymentInjector {
   private machineOf(fault: { readonly node: number; readonly leaderOf?: number | null }): Machine {
     const { leaderOf = null, node } = fault;
     const { names } = this.deployment.oracles;
-    const machine = this.deployment.machineAt(node);
+    const machine = this.present(node);
     if (leaderOf === null || names.length === 0) return machine;
     return this.deployment.leader(names[leaderOf % names.length])?.machine ?? machine;
+  }
+
+  /** What is meant for a server that has yet to join hits one that has. */
+  private present(number: number): Machine {
+    const { options, presentManagers } = this.deployment;
+    if (options.growth === null) return this.deployment.machineAt(number);
+    return presentManagers[number % presentManagers.length];
   }
 
   private victimOf(machine: Machine): FaultTarget {
@@ -168,7 +176,7 @@ export class DeploymentInjector {
   }
 
   private mayDamage(machine: Machine, path: string | null): boolean {
-    if (path?.startsWith("set-aside")) return true;
+    if (path !== null && /^(\w+\/)?set-aside/.test(path)) return true;
     const group = path === null ? null : groupAt(machine, path);
     return this.copies.mayDamage(machine, group === null ? null : [group]);
   }
@@ -214,6 +222,15 @@ export class DeploymentInjector {
     return true;
   }
 
+  private loseCopy(forMs: number): boolean {
+    const servers = this.deployment.presentManagers;
+    // Who drains the first server has the second one vote.
+    if (servers.length !== 2 || this.fired.has("drain")) return false;
+    for (const group of servers[1].lives.keys()) this.copies.note(servers[1], group);
+    this.deployment.rebuild(servers[1], forMs);
+    return true;
+  }
+
   private changeAddress(
     machine: Machine,
     { how, forMs }: Extract<DeploymentFault, { kind: "new_address" }>,
@@ -240,8 +257,7 @@ export class DeploymentInjector {
 
   private loseGroup(machine: Machine, number: number, forMs: number): boolean {
     if (!machine.running) return false;
-    const directories = machine.disk.list(GROUPS_DIRECTORY)
-      .map((name) => joinPath(GROUPS_DIRECTORY, name));
+    const directories = machine.listAll(GROUPS_DIRECTORY);
     if (directories.length === 0) return false;
     const directory = directories[number % directories.length];
     if (!this.mayDamage(machine, joinPath(directory, "x"))) return false;
@@ -256,8 +272,9 @@ export class DeploymentInjector {
     forMs: number,
     act: Record<"begin" | "end", (from: string, to: string) => void>,
   ): boolean {
-    const { managers, brokers } = this.deployment;
-    const machines = [...managers, ...brokers].map((_, at) => this.deployment.machineAt(at).name);
+    const { options, brokers } = this.deployment;
+    const length = options.managers + brokers.length;
+    const machines = Array.from({ length }, (_, at) => this.deployment.machineAt(at).name);
     const names = [...machines, ...this.clients];
     for (const [from, to] of links) act.begin(names[from], names[to]);
     this.later(forMs, () => links.forEach(([from, to]) => act.end(names[from], names[to])));
@@ -278,7 +295,6 @@ export class DeploymentInjector {
 
 /** The group whose directory holds a file; null where the file is about the whole machine. */
 function groupAt(machine: Machine, path: string): string | null {
-  const directory = path.split("/").slice(0, 2).join("/");
-  const found = listGroups(machine.disk).find((group) => group.directory === directory);
+  const found = machine.storedGroups().find(({ directory }) => path.startsWith(`${directory}/`));
   return found?.identity?.group ?? null;
 }

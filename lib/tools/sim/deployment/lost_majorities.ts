@@ -5,7 +5,6 @@
 
 import { limits } from "../../../base/limits.ts";
 import type { Membership, ReplicaId } from "../../../consensus/raft/types.ts";
-import { listGroups } from "../../../consensus/storage/groups.ts";
 import { raftGroup } from "../../../queue/broker/hosting_notes.ts";
 import type { Deployment } from "./deployment.ts";
 import type { DeploymentFault } from "./faults.ts";
@@ -118,7 +117,7 @@ export class LostMajorities {
   private lose(machines: readonly Machine[], group: string, forMs: number): void {
     const { copies, deployment } = this.options;
     for (const machine of machines) {
-      const directory = listGroups(machine.disk).find(({ identity }) => identity?.group === group)
+      const directory = machine.storedGroups().find(({ identity }) => identity?.group === group)
         ?.directory;
       machine.stop("kill");
       if (directory !== undefined) machine.disk.lose(directory);

@@ -1,7 +1,7 @@
 /**
  * One machine of a simulated deployment: disk, clocks and address outlive the processes that run
  * on it one after the other. What runs is what production runs: a whole `Node` with the manager
- * role on it, or a whole `Broker`.
+ * role on it, a whole `Broker`, or both.
  */
 
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
@@ -10,6 +10,9 @@ import { hexOf } from "../../../base/bytes.ts";
 import type { Packable } from "../../../base/msgpack.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { Host } from "../../../consensus/multiraft/host.ts";
+import type { Replica } from "../../../consensus/multiraft/replica.ts";
+import { type GroupDirectory, listGroups } from "../../../consensus/storage/groups.ts";
+import { joinPath } from "../../../consensus/storage/layout.ts";
 import type { NodeInfo } from "../../../consensus/raft/types.ts";
 import type { ProcessOptions, ServerProcess } from "../../../consensus/multiraft/process.ts";
 import type { CrashKind } from "../disk.ts";
@@ -24,8 +27,12 @@ import {
 } from "../process_disk.ts";
 import { type MachineWorld, SimMachine } from "../sim_machine.ts";
 import type { SimStreams } from "../streams.ts";
+import { SubDisk } from "../sub_disk.ts";
 import type { DeploymentOptions } from "./options.ts";
 import { type Oracles, WatchedHost } from "./watched_host.ts";
+
+/** Raft group of the managers. */
+export const METADATA_GROUP = "metadata";
 
 /** What a machine shares with the rest of the simulation. */
 export interface Surroundings extends MachineWorld<Machine> {
@@ -42,6 +49,8 @@ export interface Surroundings extends MachineWorld<Machine> {
 /** A running server: what a machine's program is made of. */
 export interface Program {
   readonly server: ServerProcess;
+  /** The manager beside a broker, which is the `server` then. */
+  readonly manager?: ServerProcess;
   /** Ends as on SIGTERM. */
   stop(): Promise<void>;
 }
@@ -65,6 +74,10 @@ export abstract class Machine extends SimMachine {
   readonly lives = new Map<string, number>();
   /** Identity of the disk content when a process last ran on it. */
   lastReplicaId: string | null = null;
+  /** The same of a manager beside its broker. */
+  private lastManagerId: string | null = null;
+  /** Its data directories on the disk: that of the `server` first. */
+  protected readonly roots: readonly string[] = [""];
   /** `spare`: it has not joined yet. `leaving`: its broker may be removed. `gone`: it was. */
   part: "spare" | "member" | "leaving" | "gone" = "member";
   /** Starts that failed, one after the other, because of what the disk holds. */
@@ -111,6 +124,42 @@ export abstract class Machine extends SimMachine {
     return this.server?.directory.replicaId ?? null;
   }
 
+  /** The running part that has the replica of a group, or would have it. */
+  serverOf(group: string): ServerProcess | null {
+    if (!this.running) return null;
+    const { server, manager = server } = this.program!;
+    return group === METADATA_GROUP ? manager : server;
+  }
+
+  replica(group: string): Replica | undefined {
+    return this.serverOf(group)?.host.replica(group);
+  }
+
+  replicas(): Replica[] {
+    if (!this.running) return [];
+    const { server, manager } = this.program!;
+    return [...server.host.replicas(), ...manager?.host.replicas() ?? []];
+  }
+
+  /** Its identity in a group when a process last ran. */
+  lastIdIn(group: string): string | null {
+    return (group === METADATA_GROUP ? this.lastManagerId : null) ?? this.lastReplicaId;
+  }
+
+  /** The groups on its disk, with paths from the disk's root. */
+  storedGroups(): GroupDirectory[] {
+    return this.roots.flatMap((root) => {
+      const disk = new SubDisk(this.disk, root);
+      return listGroups(disk).map((group) => ({ ...group, directory: disk.at(group.directory) }));
+    });
+  }
+
+  /** What the data directories have in `path`, with paths from the disk's root. */
+  listAll(path: string): string[] {
+    return this.roots.map((root) => joinPath(root, path))
+      .flatMap((directory) => this.disk.list(directory).map((name) => joinPath(directory, name)));
+  }
+
   start(): void {
     if (this.process.alive || this.part === "spare" || this.part === "gone") return;
     const { links, streams } = this.world;
@@ -149,6 +198,7 @@ export abstract class Machine extends SimMachine {
           }),
       });
       this.lastReplicaId = this.program.server.directory.replicaId;
+      this.lastManagerId = this.program.manager?.directory.replicaId ?? null;
       this.failedStarts = 0;
     } catch (thrown) {
       this.failedStarts += 1;
@@ -168,7 +218,7 @@ export abstract class Machine extends SimMachine {
   /** The disk is a new one. Between processes only. */
   wipe(): void {
     this.disk.wipe();
-    this.lastReplicaId = null;
+    this.lastReplicaId = this.lastManagerId = null;
     this.damaged.clear();
     this.rotted.clear();
   }
@@ -202,7 +252,7 @@ export abstract class Machine extends SimMachine {
   private auditJournal(path: string, position: number): void {
     const owner = this.program?.server.directory;
     if (owner === undefined || this.damaged.size > 0) return;
-    const lost = lostByWrite(this.disk, owner, path, position);
+    const lost = lostByWrite(this.disk, owner, path, position, this.roots[0]);
     if (lost !== null) this.world.oracles.of(`journal of ${this.name}`).breaks(lost);
   }
 

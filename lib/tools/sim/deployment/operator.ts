@@ -26,6 +26,7 @@ import type { Deployment } from "./deployment.ts";
 import type { OperatorFault } from "./faults.ts";
 import type { Machine } from "./machine.ts";
 import type { PartitionGroup, TopicPlan } from "./options.ts";
+import { DEAD_LETTERS } from "./work_plan.ts";
 
 /** Rounds follow each other closely. */
 const COMPACTED = [
@@ -155,7 +156,9 @@ export class Operator {
         return;
       }
       case "grow": {
-        const { name } = topics[fault.topic % topics.length];
+        const { name } = fault.topic === "letters"
+          ? DEAD_LETTERS
+          : topics[fault.topic % topics.length];
         const known = this.deployment.metadata?.topics.get(name)?.partitions.length ?? 0;
         if (known === 0 || known >= MOST_PARTITIONS) return;
         const request = { requestId, name, retentionBytes: null, retentionMs: null };

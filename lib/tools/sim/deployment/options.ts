@@ -35,8 +35,20 @@ export interface PartitionGroup {
   readonly group: string;
 }
 
+/** How servers come together that are a manager and a broker each; see `growth.ts`. */
+export interface Growth {
+  /** So many found the cluster. */
+  readonly founders: number;
+  /** When each of the others is started. */
+  readonly joinsAtMs: readonly number[];
+  /** When the second loses its disk, before the third is there; null: never. */
+  readonly secondIsLostAtMs: number | null;
+}
+
 export interface DeploymentOptions extends WorldOptions {
-  /** 1, 3 or 5. */
+  /** Null: managers and brokers are processes of their own. Else each broker has a manager beside it. */
+  readonly growth: Growth | null;
+  /** Those that are processes of their own: 1, 3 or 5, or none. */
   readonly managers: number;
   /** From 3 to 5: each partition has three replicas. */
   readonly brokers: number;
@@ -111,6 +123,7 @@ export function deploymentOptionsOf(
   const intervalMs = random.pick([300, 1_000]);
   const faultsMs = random.pick([10_000, 10_000, 10_000, 20_000, 20_000, 60_000, 180_000]);
   const drawn: DeploymentOptions = {
+    growth: null,
     managers: random.pick([1, 3, 3, 3, 5]),
     brokers: random.pick([3, 3, 4, 5]),
     spares: random.pick([0, 1, 2]),

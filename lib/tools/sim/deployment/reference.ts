@@ -59,6 +59,11 @@ export class Reference {
     return this.recoveries.has(`${topic}/${partition}`);
   }
 
+  /** The same of any partition of a topic. */
+  wasAnyRecovered(topic: string): boolean {
+    return this.recoveries.keys().some((key) => key.startsWith(`${topic}/`));
+  }
+
   private mayBeLost(topic: string, partition: number, offset: number, sentMs = -Infinity): boolean {
     const recovery = this.recoveries.get(`${topic}/${partition}`);
     return recovery !== undefined && offset >= recovery.from && sentMs <= recovery.atMs;

@@ -1,6 +1,7 @@
-/** The programs of a deployment's machines: those of `trilog manager` and `trilog broker`. */
+/** The programs of a deployment's machines: those of `trilog manager`, `broker` and `server`. */
 
 import { limits } from "../../../base/limits.ts";
+import { Histogram } from "../../../base/metrics.ts";
 import { Prng } from "../../../base/prng.ts";
 import { Access } from "../../../queue/access/access.ts";
 import type { Broker } from "../../../queue/broker/broker.ts";
@@ -8,22 +9,21 @@ import { MetadataMachine } from "../../../queue/metadata/machine.ts";
 import type { Node } from "../../../consensus/node/node.ts";
 import type { ProcessOptions } from "../../../consensus/multiraft/process.ts";
 import { startBroker } from "../../../server/broker.ts";
-import { ClusterApi } from "../../../server/cluster_api.ts";
-import { startManager } from "../../../server/manager.ts";
+import { ClusterApi, type ClusterApiOptions } from "../../../server/cluster_api.ts";
+import { type ManagerSettings, startManager } from "../../../server/manager.ts";
+import { startServer } from "../../../server/server.ts";
+import { SubDisk } from "../sub_disk.ts";
 import { SimHttpDoor } from "./http.ts";
 import { identityFrom, Machine, type Program, type Surroundings } from "./machine.ts";
-
-/** Raft group of the managers. */
-export const METADATA_GROUP = "metadata";
+import type { DeploymentOptions } from "./options.ts";
 
 export class ManagerMachine extends Machine {
   node: Node | null = null;
   metadata = new MetadataMachine();
 
   protected override launch(options: ProcessOptions): Program {
-    const { peers, options: { liveness, upkeep, managerSegmentBytes: segmentBytes } } = this.world;
-    const maxPartitions = limits.usualPartitions;
-    const settings = { liveness, upkeep, maxPartitions, groupRetentionMs: 0 };
+    const { peers, options: { managerSegmentBytes: segmentBytes } } = this.world;
+    const settings = managerSettings(this.world.options);
     const access = new Access(true);
     const started = startManager({ ...options, peers }, settings, access, { segmentBytes });
     this.node = started.node;
@@ -48,25 +48,11 @@ export class BrokerMachine extends Machine {
   }
 
   protected override launch(options: ProcessOptions): Program {
-    const { segmentBytes, journalBytes, retentionEveryMs } = this.world.options;
-    const { rack } = this;
     const managers = this.world.peers.map(({ address }) => address);
-    const sizes = { segmentBytes, journalBytes };
-    const place = { managers, rack, logDirectory: this.name };
-    const broker = startBroker({
-      ...options,
-      ...sizes,
-      ...place,
-      retentionEveryMs,
-      makesTopics: false,
-      newRequestId: () => identityFrom(this.requests),
-    });
+    const broker = startBroker({ ...options, ...this.brokerSettings(), managers });
     this.broker = broker;
     const { process, access } = broker;
-    const api = this.world.options.hasOtherClients
-      ? new ClusterApi({ process, access, managers, hostNames: [], operations: false })
-      : null;
-    if (api !== null) process.mux.register(new SimHttpDoor(api.handle.bind(api)));
+    const api = this.world.options.hasOtherClients ? openApi({ process, access, managers }) : null;
     return {
       server: process,
       async stop() {
@@ -75,4 +61,63 @@ export class BrokerMachine extends Machine {
       },
     };
   }
+
+  protected brokerSettings() {
+    const { segmentBytes, journalBytes, retentionEveryMs } = this.world.options;
+    return {
+      ...{ segmentBytes, journalBytes, retentionEveryMs },
+      rack: this.rack,
+      logDirectory: this.name,
+      makesTopics: false,
+      newRequestId: () => identityFrom(this.requests),
+    };
+  }
+}
+
+export class ServerMachine extends BrokerMachine {
+  metadata = new MetadataMachine();
+  /** Its `--join`; null: the servers that there are when it starts. */
+  join: readonly string[] | null = null;
+  protected override readonly roots = ["broker", "manager"];
+  private node: Node | null = null;
+
+  protected override launch({ disk, ...options }: ProcessOptions): Program {
+    for (const root of this.roots) disk.makeDirectory(root);
+    disk.syncDirectory("");
+    const [broker, manager] = this.roots
+      .map((root) => ({ disk: new SubDisk(disk, root), syncTimes: new Histogram() }));
+    const started = startServer({
+      ...options,
+      disks: { manager, broker },
+      join: this.joins(),
+      manager: { ...managerSettings(this.world.options), keepsHistory: true },
+      managerSizes: { segmentBytes: this.world.options.managerSegmentBytes },
+      broker: this.brokerSettings(),
+      openHttp(host) {
+        const api = openApi(host);
+        return { stop: () => Promise.resolve(api.close()) };
+      },
+    });
+    ({ node: this.node, metadata: this.metadata, broker: this.broker } = started);
+    return { server: started.broker.process, manager: started.node.process, stop: started.stop };
+  }
+
+  private joins(): readonly string[] {
+    const members = Object.keys(this.node?.replica?.raft.membership.nodes ?? {});
+    // Its operator follows the advice in its log.
+    if (this.join?.length === 0 && members.length > 1) this.join = null;
+    const others = this.world.peers.filter(({ name }) => name !== this.name);
+    return this.join ?? others.map(({ address }) => address);
+  }
+}
+
+function managerSettings({ liveness, upkeep }: DeploymentOptions): ManagerSettings {
+  return { liveness, upkeep, maxPartitions: limits.usualPartitions, groupRetentionMs: 0 };
+}
+
+/** The HTTP API on the port of a process. */
+function openApi(host: Omit<ClusterApiOptions, "hostNames" | "operations">): ClusterApi {
+  const api = new ClusterApi({ ...host, hostNames: [], operations: false });
+  host.process.mux.register(new SimHttpDoor(api.handle.bind(api)));
+  return api;
 }

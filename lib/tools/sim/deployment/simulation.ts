@@ -92,7 +92,7 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
     // Servers of the first level make no compacted topic.
     const isCompacted = options.copiers === 1 && !options.isUpgraded;
     const copies = options.copiers === 0 ? [] : [{ ...COPIES, isCompacted }];
-    const ready = this.operator.createTopics([...options.topics, ...copies]);
+    const ready = this.operator.createTopics([...options.topics, ...copies, ...this.work.topics]);
     ready.then(() => {
       const seats = [...this.work.seats, ...this.copiers.seats];
       for (const program of [...producers, ...others, ...consumers, this.reader, ...seats]) {
@@ -125,7 +125,7 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
       byOthers: this.others.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
       reads: this.reference.deliveries,
       scanned: this.scanned,
-      ...(this.options.work === null ? {} : { jobs: this.work.handedOut }),
+      ...(this.options.work === null ? {} : this.work.operations),
       ...(this.options.copiers === 0 ? {} : { transactions: this.copiers.committed }),
     };
   }
@@ -153,7 +153,8 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
   /** Those that producers send to: the homes of groups belong to the cluster itself. */
   private topics(): readonly Topic[] {
     const all = this.deployment.metadata?.sortedTopics() ?? [];
-    return all.filter(({ name }) => name !== HOMES_TOPIC && name !== COPIES.name);
+    const others = [HOMES_TOPIC, COPIES.name, ...this.work.topics.map(({ name }) => name)];
+    return all.filter(({ name }) => !others.includes(name));
   }
 
   /** One message more in each partition, and the group is handed out everything. */
@@ -198,7 +199,11 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
         const why = () => `open: ${open().join()}`;
         const done = `the workers have done ${label}`;
         await this.demand(done, () => open().length === 0, PROGRESS_MS, why);
-        this.work.audit(topic.name, partition, groupId, content);
+        const letters = await this.wait(
+          "dead letters are read",
+          this.work.letters(this.environment),
+        );
+        this.work.audit(topic.name, partition, groupId, content, letters);
         if (this.options.copiers === 0 || this.reference.hasRecovered) continue;
         const copied = this.copiers.finish(this.environment, label, groupId, content);
         await this.wait(`all of ${label} is copied in transactions`, copied);

@@ -1,13 +1,17 @@
 /** The work group of a deployment: its workers, and what is asked of it in the end. */
 
+import { textOf } from "../../../base/bytes.ts";
 import type { Prng } from "../../../base/prng.ts";
+import type { BatchRecord } from "../../../queue/batch/batch_reader.ts";
 import type { WorkTable } from "../../../queue/groups/work_table.ts";
 import { homeOf } from "../../../queue/client/homes.ts";
 import { HOMES_TOPIC } from "../../../queue/protocol/mod.ts";
+import { type ClientProcess, readAll } from "./clients.ts";
 import type { Deployment } from "./deployment.ts";
+import type { TopicPlan } from "./options.ts";
 import type { PartitionContent, Reference } from "./reference.ts";
-import { WorkJudge } from "./work_judge.ts";
-import type { WorkPlan } from "./work_plan.ts";
+import { type Letter, WorkJudge } from "./work_judge.ts";
+import { DEAD_LETTERS, type WorkPlan } from "./work_plan.ts";
 import { WORK_GROUP, WorkerSeat } from "./workers.ts";
 
 const HOME = homeOf(WORK_GROUP);
@@ -24,15 +28,38 @@ export class SimulatedWork {
   ) {
     // Two clocks that go wrong in different directions.
     const shortestMs = (plan?.leaseMs ?? 0) * (1 - 2 * deployment.options.clockError);
-    this.judge = new WorkJudge(shortestMs, () => reference.wasRecovered(HOMES_TOPIC, HOME));
+    this.judge = new WorkJudge(
+      shortestMs,
+      plan?.retries ?? 0,
+      () => reference.wasRecovered(HOMES_TOPIC, HOME),
+    );
     this.seats = Array.from(
       { length: plan?.workers ?? 0 },
       (_, at) => new WorkerSeat(deployment, `w${at + 1}`, random.fork(), plan!, this.judge),
     );
   }
 
-  get handedOut(): number {
-    return this.judge.handedOut;
+  /** Those that the group needs beside the ones that it works on. */
+  get topics(): readonly TopicPlan[] {
+    return this.plan?.hasLetters ? [DEAD_LETTERS] : [];
+  }
+
+  get operations(): Readonly<Record<string, number>> {
+    const { handedOut: jobs, usedUp, letters } = this.judge;
+    return { jobs, usedUp, letters };
+  }
+
+  /** All dead letters; null: there are none by plan. */
+  async letters(environment: ClientProcess): Promise<Letter[] | null> {
+    if (!this.plan?.hasLetters) return null;
+    const { name } = DEAD_LETTERS;
+    const { length } = this.deployment.metadata!.topics.get(name)!.partitions;
+    const letters: Letter[] = [];
+    for (let partition = 0; partition < length; partition += 1) {
+      const { values } = await readAll(environment, name, partition, letterText);
+      letters.push(...values.values().map((text): Letter => JSON.parse(text)));
+    }
+    return letters;
   }
 
   /** From now on each job gets done at once. */
@@ -46,13 +73,20 @@ export class SimulatedWork {
     for (const { failure } of this.seats) if (failure !== null) throw failure;
     const startOffset = this.deployment.startOffset(groupId);
     const table = this.table(groupId);
+    const ends = this.plan.hasLetters ? ["finished"] : ["finished", "dead"];
     return [...values.keys()].filter((offset) =>
-      offset >= startOffset && (table === null || stateOf(table, offset) === "open")
+      offset >= startOffset && (table === null || !ends.includes(stateOf(table, offset)))
     );
   }
 
   /** Throws `BrokenInvariant` where the group has broken a promise in a partition. */
-  audit(topic: string, partition: number, groupId: string, { values }: PartitionContent): void {
+  audit(
+    topic: string,
+    partition: number,
+    groupId: string,
+    { values }: PartitionContent,
+    letters: readonly Letter[] | null,
+  ): void {
     // What was handed out may be other messages than those that are there now.
     if (this.plan === null || this.reference.wasRecovered(topic, partition)) return;
     const startOffset = this.deployment.startOffset(groupId);
@@ -64,6 +98,9 @@ export class SimulatedWork {
       offsets,
       startOffset,
       stateOf: (offset: number) => stateOf(table, offset),
+      valueOf: (offset: number) => values.get(offset),
+      letters,
+      mayLackLetters: this.reference.wasAnyRecovered(DEAD_LETTERS.name),
     };
     this.judge.audit(judged, this.plan.ordered);
   }
@@ -76,6 +113,13 @@ export class SimulatedWork {
     const machine = broker?.broker?.hosting.get(home!.groupId)?.partition?.home;
     return machine?.group(WORK_GROUP)?.lanes.get(groupId)?.table ?? null;
   }
+}
+
+function letterText({ value, headers }: BatchRecord): string {
+  const [topic, partition, offset, tries] = ["topic", "partition", "offset", "tries"]
+    .map((name) => textOf(headers.find(({ key }) => key === `trilog-dead-${name}`)!.value!));
+  const place = `${topic}/${partition}/${offset}`;
+  return JSON.stringify({ place, tries: Number(tries), value: textOf(value!) } satisfies Letter);
 }
 
 function stateOf(table: WorkTable, offset: number): "finished" | "dead" | "open" {

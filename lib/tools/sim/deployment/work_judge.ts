@@ -1,6 +1,7 @@
 /**
  * What the workers of a work group were handed out and what they said, and whether that keeps
- * its promises: one worker at a time, tries that count right, keys in order, nothing lost.
+ * its promises: one worker at a time, tries that count right, keys in order, nothing lost, and a dead
+ * letter for each job that was given up or has used up its retries.
  */
 
 import { hexOf } from "../../../base/bytes.ts";
@@ -22,6 +23,8 @@ export interface Call {
 interface Delivery {
   readonly job: WorkJob;
   readonly worker: string;
+  /** When the worker asked for it, and when it came. */
+  readonly askedMs: number;
   readonly atMs: number;
   /** What the worker said about it, and when first; null and Infinity before. */
   outcome: WorkResult["outcome"] | null;
@@ -38,6 +41,14 @@ interface Work {
   keptMs: number;
 }
 
+/** The copy of a dead job. */
+export interface Letter {
+  /** Topic, partition and offset of the job. */
+  readonly place: string;
+  readonly tries: number;
+  readonly value: string;
+}
+
 /** A partition as it is in the end, and what the group says of it. */
 export interface JudgedPartition {
   readonly topic: string;
@@ -46,6 +57,11 @@ export interface JudgedPartition {
   readonly offsets: Iterable<number>;
   readonly startOffset: number;
   readonly stateOf: (offset: number) => "finished" | "dead" | "open";
+  readonly valueOf: (offset: number) => string | undefined;
+  /** Of all partitions; null: the group keeps its dead jobs. */
+  readonly letters: readonly Letter[] | null;
+  /** Their topic went on with loss. */
+  readonly mayLackLetters: boolean;
 }
 
 export class WorkJudge {
@@ -57,12 +73,19 @@ export class WorkJudge {
   /** Calls for jobs without an answer: what they got is not known here. */
   private readonly unanswered = new Set<Call>();
   handedOut = 0;
+  /** Jobs that are dead although nobody gave them up, and dead letters, as far as they were audited. */
+  usedUp = 0;
+  letters = 0;
 
   /**
    * `leaseMs`: the shortest that a lease takes by the leader's clock. `homeWasLost`: the group's home went
    * on from an older state, after which jobs come again.
    */
-  constructor(private readonly leaseMs: number, private readonly homeWasLost: () => boolean) {}
+  constructor(
+    private readonly leaseMs: number,
+    private readonly retries: number,
+    private readonly homeWasLost: () => boolean,
+  ) {}
 
   sent(call: Call): void {
     const { worker, results, room } = call.request;
@@ -105,7 +128,12 @@ export class WorkJudge {
     this.work.set(place, work);
     // The answer to a repeated call.
     if (work.deliveries.some((one) => one.job.delivery === job.delivery)) return;
+    demand(job.attempt <= this.retries + 1, `${place} has attempt ${job.attempt}, after its last`);
     if (!this.homeWasLost()) {
+      const wasGivenUp = work.deliveries.some((one) =>
+        one.outcome === "reject" && one.wasInTime && one.job.delivery < job.delivery
+      );
+      demand(!wasGivenUp, `${place} was given up, and is handed out to ${worker}`);
       const other = work.deliveries.find((one) => {
         if (one.worker === worker || one.outcome !== null || one.mayBeElsewhere) return false;
         // An answer that was long on its way may bring what others have by now.
@@ -118,6 +146,7 @@ export class WorkJudge {
     const delivery = {
       job,
       worker,
+      askedMs: sentMs,
       atMs: nowMs,
       outcome: null,
       saidMs: Infinity,
@@ -139,14 +168,11 @@ export class WorkJudge {
 
   /** Throws `BrokenInvariant`; the group has no open job there any more. */
   audit(partition: JudgedPartition, ordered: boolean): void {
-    const { topic, partition: number, offsets, stateOf } = partition;
+    const { topic, partition: number, offsets } = partition;
+    const letters = Map.groupBy(partition.letters ?? [], ({ place }) => place);
     for (const offset of offsets) {
       const place = `${topic}/${number}/${offset}`;
-      const said = new Set(this.work.get(place)?.deliveries.map(({ outcome }) => outcome));
-      const state = stateOf(offset);
-      demand(state !== "finished" || said.has("done"), `${place} is finished, and nobody did it`);
-      demand(state !== "dead" || said.has("reject"), `${place} is dead, and nobody gave it up`);
-      demand(state !== "open", `${place} is open`);
+      this.auditEnd(place, partition, offset, letters.get(place) ?? []);
     }
     if (this.homeWasLost()) return;
     const known = [...this.work].flatMap(([place, { deliveries }]) => {
@@ -155,7 +181,47 @@ export class WorkJudge {
       return isHere && job.offset >= partition.startOffset ? [{ place, deliveries }] : [];
     });
     for (const { place, deliveries } of known) this.auditTries(place, deliveries);
-    if (ordered) auditOrder(known.map(({ deliveries }) => deliveries));
+    if (!ordered) return;
+    auditOrder(known.map(({ deliveries }) => deliveries), (all) => this.usedUpMs(all));
+  }
+
+  /** A job is done, dead for a reason, or has its one dead letter. */
+  private auditEnd(
+    place: string,
+    { stateOf, valueOf, mayLackLetters }: JudgedPartition,
+    offset: number,
+    letters: readonly Letter[],
+  ): void {
+    const deliveries = this.work.get(place)?.deliveries ?? [];
+    const said = new Set(deliveries.map(({ outcome }) => outcome));
+    const state = stateOf(offset);
+    const mayHaveDied = said.has("reject") || this.usedUpMs(deliveries) < Infinity;
+    const hasDied = state === "dead" || letters.length > 0;
+    demand(state !== "open", `${place} is open`);
+    demand(!hasDied || mayHaveDied, `${place} is dead, and nobody gave it up`);
+    const isAccounted = hasDied || said.has("done") || (mayLackLetters && mayHaveDied);
+    demand(isAccounted, `${place} is finished, and nobody did it`);
+    demand(letters.length < 2 || this.homeWasLost(), `${place} has ${letters.length} dead letters`);
+    for (const { value, tries } of letters) {
+      demand(value === valueOf(offset), `${place} has a dead letter with ${value}`);
+      const isRight = said.has("reject") ? tries <= this.retries + 1 : tries === this.retries + 1;
+      demand(isRight, `${place} has a dead letter after ${tries} tries`);
+    }
+    if (hasDied && !said.has("reject")) this.usedUp += 1;
+    this.letters += letters.length;
+  }
+
+  /** The earliest time at which a job's last try may have failed; Infinity: it has tries left. */
+  private usedUpMs(deliveries: readonly Delivery[]): number {
+    // Each call without an answer may have taken a try; they are in the order of their times.
+    const unseen = [...this.unanswered];
+    const afterUnseen = (tries: number) => unseen[this.retries - tries]?.sentMs ?? Infinity;
+    const ends = deliveries.map(({ job: { attempt }, outcome, wasInTime, askedMs, saidMs }) => {
+      const tries = outcome === "release" && wasInTime ? attempt - 1 : attempt;
+      if (tries <= this.retries) return Math.max(askedMs, afterUnseen(tries));
+      return Math.min(outcome === "retry" ? saidMs : Infinity, askedMs + this.leaseMs);
+    });
+    return Math.min(afterUnseen(0), ...ends);
   }
 
   /** A delivery is one try more, unless the one before was given back. */
@@ -174,8 +240,11 @@ export class WorkJudge {
   }
 }
 
-/** A job is handed out when all earlier ones of its key are done or given up. */
-function auditOrder(jobs: readonly (readonly Delivery[])[]): void {
+/** A job is handed out when all earlier ones of its key are done or dead. */
+function auditOrder(
+  jobs: readonly (readonly Delivery[])[],
+  usedUpMs: (deliveries: readonly Delivery[]) => number,
+): void {
   const endMs = new Map<string, { readonly offset: number; readonly endMs: number }[]>();
   const inOrder = jobs.toSorted(([left], [right]) => left.job.offset - right.job.offset);
   for (const deliveries of inOrder) {
@@ -190,7 +259,7 @@ function auditOrder(jobs: readonly (readonly Delivery[])[]): void {
     const ends = deliveries.filter(({ outcome }) => outcome === "done" || outcome === "reject");
     endMs.get(key)!.push({
       offset: job.offset,
-      endMs: Math.min(...ends.map(({ saidMs }) => saidMs)),
+      endMs: Math.min(usedUpMs(deliveries), ...ends.map(({ saidMs }) => saidMs)),
     });
   }
 }

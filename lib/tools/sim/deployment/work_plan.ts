@@ -8,11 +8,17 @@ import { Prng } from "../../../base/prng.ts";
 /** Gives work groups a source of their own; so chosen that seeds with a regression test have none. */
 const WORK_SALT = 0x300c7;
 
+export const DEAD_LETTERS = { name: "dead", partitions: 1, retentionBytes: 0 } as const;
+
 export interface WorkPlan {
   readonly workers: number;
   readonly leaseMs: number;
   /** Later jobs of a key wait while an earlier one is open. */
   readonly ordered: boolean;
+  /** Few, or more than any job needs. */
+  readonly retries: number;
+  /** Whether dead jobs are copied to {@link DEAD_LETTERS}. */
+  readonly hasLetters: boolean;
 }
 
 /** A worker dies, stops, or stands still for a while; another one takes the place of those that end. */
@@ -35,6 +41,8 @@ export function workPlanOf(seed: number): WorkPlan {
     workers: random.between(2, 4),
     leaseMs: random.pick([1_000, 3_000]),
     ordered: random.chance(0.5),
+    retries: random.pick([0, 1, 2, 1_000]),
+    hasLetters: random.chance(0.6),
   };
 }
 

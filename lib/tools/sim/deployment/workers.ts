@@ -10,7 +10,7 @@ import { type WorkAnswer, workMethod, type WorkRequest } from "../../../queue/pr
 import { ClientProcess } from "./clients.ts";
 import type { Deployment } from "./deployment.ts";
 import type { WorkJudge } from "./work_judge.ts";
-import type { WorkerFault, WorkPlan } from "./work_plan.ts";
+import { DEAD_LETTERS, type WorkerFault, type WorkPlan } from "./work_plan.ts";
 
 export const WORK_GROUP = "jobs";
 /** Pause of a program that cannot work yet. */
@@ -34,11 +34,18 @@ export class WorkerSeat {
 
   start(): void {
     if (this.environment !== null) return;
-    const { random, deployment, plan: { leaseMs, ordered } } = this;
+    const { random, deployment, plan: { leaseMs, ordered, retries, hasLetters } } = this;
     const environment = new ClientProcess(deployment, this.name, random.fork());
     this.environment = environment;
     const topics = deployment.options.topics.map(({ name }) => name);
-    const terms = { leaseMs, ordered, retries: 1_000, backoffMs: 10, longestBackoffMs: 200 };
+    const terms = {
+      leaseMs,
+      ordered,
+      retries,
+      backoffMs: 10,
+      longestBackoffMs: 200,
+      ...hasLetters && { deadLetters: DEAD_LETTERS.name },
+    };
     this.worker = this.watched(environment)
       .work(topics, { group: WORK_GROUP, prefetch: random.pick([1, 10]), ...terms });
     const callers = random.between(1, 3);

@@ -1,15 +1,17 @@
 /** What the judge of work groups calls a broken promise. */
 
 import { assertThrows } from "@std/assert";
-import { WorkJudge } from "../../../../lib/tools/sim/deployment/work_judge.ts";
+import { type Letter, WorkJudge } from "../../../../lib/tools/sim/deployment/work_judge.ts";
 import { BrokenInvariant } from "../../../../lib/tools/sim/oracle.ts";
 import type { Outcome, WorkJob } from "../../../../lib/queue/protocol/work.ts";
 
 const LEASE_MS = 1_000;
+const RETRIES = 2;
 
 /** A partition whose jobs workers get and finish at certain times. */
 class Story {
-  readonly judge = new WorkJudge(LEASE_MS, () => false);
+  readonly judge = new WorkJudge(LEASE_MS, RETRIES, () => false);
+  letters: Letter[] | null = null;
 
   job(offset: number, delivery: number, more: Partial<WorkJob> = {}): WorkJob {
     const place = { topic: "t", partition: 0, lane: 1, offset, delivery };
@@ -30,10 +32,18 @@ class Story {
     this.judge.answered(call, { jobs: [], leaseMs: LEASE_MS, lost: [] }, atMs);
   }
 
-  audit(state: "finished" | "dead", ordered = false): void {
-    const offsets = [0, 1];
+  audit(state: "finished" | "dead", ordered = false, offsets = [0, 1]): void {
     const partition = { topic: "t", partition: 0, offsets, startOffset: 0, stateOf: () => state };
-    this.judge.audit(partition, ordered);
+    const letters = { letters: this.letters, mayLackLetters: false, valueOf: () => "v" };
+    this.judge.audit({ ...partition, ...letters }, ordered);
+  }
+
+  /** The first job fails so often. */
+  fails(times: number): void {
+    for (let attempt = 1; attempt <= times; attempt += 1) {
+      this.takes("a", 20 * attempt, this.job(0, attempt, { attempt }));
+      this.says("a", 20 * attempt + 10, this.job(0, attempt), "retry");
+    }
   }
 }
 
@@ -72,4 +82,34 @@ Deno.test("jobs are not lost, tries count right, and keys keep their order", () 
   breaks("overtakes 0", (story) => run(story, {}, true));
   breaks("is finished, and nobody did it", (story) => story.audit("finished"));
   breaks("is dead, and nobody gave it up", (story) => story.audit("dead"));
+});
+
+Deno.test("a job dies with its last try, not before, and does not come again", () => {
+  const run = (story: Story, failures: number) => {
+    story.fails(failures);
+    story.audit("dead", false, [0]);
+  };
+  run(new Story(), RETRIES + 1);
+  breaks("is dead, and nobody gave it up", (story) => run(story, RETRIES));
+  breaks("has attempt 4, after its last", (story) => run(story, RETRIES + 2));
+  breaks("was given up, and is handed out", (story) => {
+    story.takes("a", 10, story.job(0, 1));
+    story.says("a", 20, story.job(0, 1), "reject");
+    story.takes("b", 30, story.job(0, 2, { attempt: 2 }));
+  });
+});
+
+Deno.test("a dead job has one dead letter, with its value and its tries", () => {
+  const letter = { place: "t/0/0", tries: RETRIES + 1, value: "v" };
+  const run = (story: Story, letters: Letter[], failures = RETRIES + 1) => {
+    story.fails(failures);
+    story.letters = letters;
+    story.audit("finished", false, [0]);
+  };
+  run(new Story(), [letter]);
+  breaks("is finished, and nobody did it", (story) => run(story, []));
+  breaks("has 2 dead letters", (story) => run(story, [letter, letter]));
+  breaks("a dead letter with w", (story) => run(story, [{ ...letter, value: "w" }]));
+  breaks("a dead letter after 1 tries", (story) => run(story, [{ ...letter, tries: 1 }]));
+  breaks("is dead, and nobody gave it up", (story) => run(story, [letter], 1));
 });
