@@ -1,6 +1,8 @@
 /** How a server command runs until it gets the signal to stop. */
 
 import { unlessAborted } from "../../lib/base/abort.ts";
+import { systemClock } from "../../lib/base/system_clock.ts";
+import { collectYoungGarbage } from "../../lib/tools/cli/deno_heap.ts";
 import { exitStatus } from "../../lib/tools/cli/program.ts";
 import { printError, type Terminal } from "../../lib/tools/cli/terminal.ts";
 
@@ -24,7 +26,8 @@ export async function serve(
   const server = await start(onFatal);
   printError(terminal, `listening on ${server.address}`);
   const ended = server.terminal === undefined ? failed : Promise.race([failed, server.terminal()]);
-  const status = await unlessAborted(ended, signal) ?? exitStatus.done;
+  const collecting = collectYoungGarbage(systemClock);
+  const status = await unlessAborted(ended, signal).finally(() => collecting?.cancel());
   await server.stop();
-  return status;
+  return status ?? exitStatus.done;
 }

@@ -1,6 +1,6 @@
 /**
  * `deno task bench:servers`: one and three `trilog server` processes beside three managers and three
- * brokers, all on this machine at the same time. Writes a table of docs/figures.md, in two minutes.
+ * brokers, all on this machine at the same time. Writes a table of docs/figures.md, in three minutes.
  *
  *     --rounds N    how often each figure is measured; the median counts (default 3)
  */
@@ -16,6 +16,7 @@ import { memoryMiB, processorMicros } from "./processor_time.ts";
 
 const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
 const IDLE_MS = 5_000;
+const MEMORY_SECONDS = 30;
 
 interface Measured {
   readonly processes: readonly Running[];
@@ -55,6 +56,16 @@ async function idlePercent({ processes }: Measured): Promise<number> {
   return (spent() - before) / 1_000 / IDLE_MS * 100;
 }
 
+/** The most memory that processes have for a while: it rises and falls with their garbage. */
+async function mostMiB({ processes }: Measured): Promise<number> {
+  let most = 0;
+  for (let second = 0; second < MEMORY_SECONDS; second += 1) {
+    most = Math.max(most, processes.reduce((sum, { pid }) => sum + memoryMiB(pid), 0));
+    await sleep(1_000);
+  }
+  return most;
+}
+
 async function measure(harness: Harness, rounds: number): Promise<(string | number)[][]> {
   const ready = await startMs(harness, rounds);
   const one = new Servers(harness);
@@ -71,10 +82,8 @@ async function measure(harness: Harness, rounds: number): Promise<(string | numb
     { processes: apart.servers.map(({ process }) => process), bootstrap: apart.bootstrap },
   ];
   await sleep(IDLE_MS);
-  const memory = clusters.map(({ processes }) =>
-    processes.reduce((sum, { pid }) => sum + memoryMiB(pid), 0)
-  );
   const idle = await medians(rounds, clusters, idlePercent);
+  const memory = await Promise.all(clusters.map(mostMiB));
   const bench = (words: readonly string[], field: string) =>
     medians(
       rounds,

@@ -10,6 +10,7 @@ stub_size=1@STUB_SIZE@
 stub_size=$((stub_size - 10000000000))
 temporary=
 reasons=
+is_new=no
 
 # As the first process of a container, a shell gets no signal that it does not wait for.
 trap 'exit 130' INT
@@ -48,6 +49,7 @@ unpack_program() {
   { mkdir -p "$program" && mv -f "$temporary"/* "$program"; } || refuse "no permission" || return
   rm -rf "$temporary"
   temporary=
+  is_new=yes
 }
 
 unpack_deno() {
@@ -120,3 +122,6 @@ fi || {
   exit 1
 }
 export DENO_DIR="$cache/runtime"
+# Deno notes once what each module imports. A server that did it itself would keep 40 MiB for good.
+[ "$is_new" = no ] || DENO_NO_UPDATE_CHECK=1 DENO_NO_PACKAGE_JSON=1 "$deno" cache --quiet \
+  --no-config --no-lock --no-remote --no-npm "$program"/*.js </dev/null >/dev/null 2>&1
