@@ -268,10 +268,7 @@ export class GroupMachine implements StateMachine {
         return true;
       }
       case "work":
-        for (const { lane, changes } of command.lanes) {
-          const table = this.lanes.get(lane)?.table;
-          for (const change of decodeChanges(changes)) table?.apply(change, context);
-        }
+        this.work(command, context);
         return true;
       case "spread_letters":
         this.lanes.get(command.lane)?.table.noteLetterPartitions(command.partitions);
@@ -305,6 +302,13 @@ export class GroupMachine implements StateMachine {
         this.transactions.leap();
     }
     return true;
+  }
+
+  private work({ lanes }: CommandOf<"work">, context: ApplyContext): void {
+    for (const { lane, changes } of lanes) {
+      const table = this.lanes.get(lane)?.table;
+      for (const change of decodeChanges(changes)) table?.apply(change, context);
+    }
   }
 
   private newLane(lane: Omit<Lane, "number">): void {
