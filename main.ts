@@ -8,25 +8,25 @@ import { type CommandTable, runProgram } from "./lib/tools/cli/program.ts";
 
 /** Each import is written out, so that the bundler finds it; each runs only when it is needed. */
 const commands: CommandTable = {
-  atm: () => import("./cmd/atm/mod.ts"),
+  atm: () => import("./cmd/atm.ts"),
   bench: () => import("./cmd/bench/mod.ts"),
   broker: () => import("./cmd/broker.ts"),
   chaos: () => import("./cmd/chaos.ts"),
   check: () => import("./cmd/check.ts"),
   cluster: () => import("./cmd/cluster/mod.ts"),
   completions: () => import("./cmd/completions.ts"),
-  consume: () => import("./cmd/consume/mod.ts"),
+  consume: () => import("./cmd/consume.ts"),
   explain: () => import("./cmd/explain.ts"),
   grade: () => import("./cmd/grade.ts"),
   grant: () => import("./cmd/grant.ts"),
   group: () => import("./cmd/group.ts"),
   inspect: () => import("./cmd/inspect.ts"),
-  kv: () => import("./cmd/kv/mod.ts"),
+  kv: () => import("./cmd/kv.ts"),
   lab: () => import("./cmd/lab.ts"),
   licences: () => import("./cmd/licences.ts"),
-  manager: () => import("./cmd/manager/mod.ts"),
+  manager: () => import("./cmd/manager.ts"),
   mirror: () => import("./cmd/mirror.ts"),
-  produce: () => import("./cmd/produce/mod.ts"),
+  produce: () => import("./cmd/produce.ts"),
   recover: () => import("./cmd/recover.ts"),
   revoke: () => import("./cmd/revoke.ts"),
   server: () => import("./cmd/server.ts"),
@@ -39,7 +39,7 @@ const commands: CommandTable = {
   verify: () => import("./cmd/verify.ts"),
   why: () => import("./cmd/why.ts"),
   whoami: () => import("./cmd/whoami.ts"),
-  work: () => import("./cmd/work/mod.ts"),
+  work: () => import("./cmd/work.ts"),
 };
 
 if (import.meta.main) {

@@ -1,22 +1,9 @@
 /** `trilog broker`: one of the brokers of a queue cluster. */
 
-import { TrilogError } from "../lib/base/errors.ts";
-import { prepareBroker, startBroker } from "../lib/server/broker.ts";
-import { ClusterHttp } from "../lib/server/cluster_http.ts";
-import { starterEnded } from "../lib/tools/cli/children.ts";
 import { defineCommand } from "../lib/tools/cli/command.ts";
 import { nodeFlags } from "../lib/tools/cli/common_flags.ts";
-import { printError } from "../lib/tools/cli/terminal.ts";
-import {
-  brokerFlags,
-  brokerSettings,
-  httpAddressFlags,
-  httpSettings,
-} from "./shared/server_flags.ts";
-import { processOptions, sharesWithHttp } from "./shared/server_setup.ts";
-import { serve } from "./shared/serving.ts";
-
-const STARTER_GONE = "Cannot go on: the server that started this broker has ended";
+import { runBroker } from "../lib/tools/launch/broker.ts";
+import { brokerFlags, httpAddressFlags } from "../lib/tools/launch/server_flags.ts";
 
 export const command = defineCommand({
   name: "broker",
@@ -48,30 +35,5 @@ export const command = defineCommand({
     ...brokerFlags,
     ...nodeFlags,
   },
-  run({ flags, terminal, signal }) {
-    const shares = sharesWithHttp(flags);
-    const options = processOptions(flags, (line) => printError(terminal, line), shares);
-    const { managers, rack = "", data } = flags;
-    return serve(terminal, signal, async (onFatal) => {
-      const settings = brokerSettings(flags, data);
-      const server = flags.server ?? "";
-      const starting = { ...options, ...settings, onFatal, managers, rack, server };
-      await prepareBroker(starting);
-      const broker = startBroker(starting);
-      const http = flags.http === undefined ? null : new ClusterHttp({
-        ...httpSettings(flags, shares, options.tls),
-        process: broker.process,
-        access: broker.access,
-        managers,
-      });
-      starterEnded(terminal).then(() => onFatal(new TrilogError("cancelled", STARTER_GONE)));
-      return {
-        address: broker.address,
-        async stop() {
-          await http?.stop();
-          await broker.stop();
-        },
-      };
-    });
-  },
+  run: runBroker,
 });

@@ -1,9 +1,7 @@
 /** `trilog grade`: the scenarios of the course, on the submissions of its students. */
 
 import { defineCommand } from "../lib/tools/cli/command.ts";
-import { exitStatus } from "../lib/tools/cli/program.ts";
-import { grade, handOut } from "../lib/tools/grade/grading.ts";
-import { passedOf } from "../lib/tools/grade/results.ts";
+import { gradeFolder } from "../lib/tools/grade/grade_folder.ts";
 
 export const command = defineCommand({
   name: "grade",
@@ -31,24 +29,5 @@ export const command = defineCommand({
     pseudonyms: { type: "boolean", help: "numbers in place of names; names.csv has both" },
     handOut: { type: "boolean", help: "write the files that students begin with" },
   },
-  async run({ flags, args: { folder }, json, terminal }) {
-    if (flags.handOut) {
-      const names = await handOut(folder);
-      await terminal.print(`${folder} has ${names.join(", ")}`);
-      return exitStatus.done;
-    }
-    const { assignment: assignments = [], seeds, limit: limitMs, out, pseudonyms = false } = flags;
-    const options = { folder, assignments, seeds, limitMs, totalMs: flags.total, out, pseudonyms };
-    const graded = await grade(options, async (one) => {
-      const first = one.marks.find(({ passed }) => !passed);
-      const why = first === undefined
-        ? ""
-        : `; ${first.name}: ${first.message}${first.where === null ? "" : ` (${first.where})`}`;
-      const line = `${one.name}: ${passedOf(one)} of ${one.marks.length} scenarios passed${why}`;
-      await terminal.print(json ? JSON.stringify(one) : line);
-    });
-    if (!json) await terminal.print(`the grades are in ${out}: open ${out}/index.html`);
-    const isWhole = graded.every((one) => passedOf(one) === one.marks.length);
-    return isWhole ? exitStatus.done : exitStatus.failed;
-  },
+  run: gradeFolder,
 });

@@ -1,12 +1,7 @@
 /** `trilog lab`: the cluster in a browser. */
 
-import { TrilogError } from "../lib/base/errors.ts";
 import { defineCommand } from "../lib/tools/cli/command.ts";
-import { exitStatus } from "../lib/tools/cli/program.ts";
-import { systemState } from "../lib/tools/cli/system_errors.ts";
-import { printError } from "../lib/tools/cli/terminal.ts";
-import { pageParts } from "../lib/tools/lab/deno_page.ts";
-import { pageHtml } from "../lib/tools/lab/page_html.ts";
+import { serveLab } from "../lib/tools/lab/deno_serving.ts";
 
 export const command = defineCommand({
   name: "lab",
@@ -25,41 +20,5 @@ export const command = defineCommand({
     export: { type: "path", help: "write the page to this file instead of serving it" },
   },
   interruption: "server",
-  async run({ flags, terminal, signal, json }) {
-    const page = await pageHtml(await pageParts());
-    if (flags.export !== undefined) {
-      await Deno.writeTextFile(flags.export, page);
-      printError(terminal, `${flags.export}: open it in a browser`);
-      return exitStatus.done;
-    }
-    const server = serve(page, flags.port, signal);
-    const url = `http://127.0.0.1:${server.addr.port}/`;
-    await terminal.print(json ? JSON.stringify({ url }) : `the lab is at ${url}`);
-    await server.finished;
-    return exitStatus.done;
-  },
+  run: serveLab,
 });
-
-/** The page has no other parts: every path but `/` is missing. */
-function serve(page: string, port: number, signal: AbortSignal) {
-  const headers = {
-    "content-type": "text/html; charset=utf-8",
-    "cache-control": "no-store",
-    "x-content-type-options": "nosniff",
-    "referrer-policy": "no-referrer",
-  };
-  const answer = ({ url }: Request) =>
-    new URL(url).pathname === "/"
-      ? new Response(page, { headers })
-      : new Response("not found\n", { status: 404 });
-  try {
-    return Deno.serve({ hostname: "127.0.0.1", port, signal, onListen: () => {} }, answer);
-  } catch (thrown) {
-    const isTaken = thrown instanceof Deno.errors.AddrInUse;
-    const reason = isTaken ? "it is in use" : systemState(thrown);
-    throw new TrilogError(
-      isTaken ? "address_in_use" : "invalid_argument",
-      `Cannot listen on 127.0.0.1:${port}: ${reason}; choose another port with --port`,
-    );
-  }
-}

@@ -1,9 +1,7 @@
 /** `trilog recover`: a node's directory becomes that of a cluster of one. */
 
+import { recoverDirectory } from "../lib/tools/admin/recover.ts";
 import { defineCommand } from "../lib/tools/cli/command.ts";
-import { exitStatus } from "../lib/tools/cli/program.ts";
-import { existingDataDirectory } from "../lib/tools/inspect/deno_data_directory.ts";
-import { recoverNode, storedNode } from "../lib/tools/operations/node_recovery.ts";
 
 export const command = defineCommand({
   name: "recover",
@@ -16,10 +14,5 @@ export const command = defineCommand({
   examples: ["trilog recover ./m1", "trilog recover ./m1 --accept-loss"],
   positionals: { directory: { help: "data directory of one node", completion: "file" } },
   flags: { acceptLoss: { type: "boolean", help: "do it" } },
-  async run({ flags, args, json, terminal }) {
-    const disk = existingDataDirectory(args.directory);
-    const { object, lines } = flags.acceptLoss ? await recoverNode(disk) : storedNode(disk);
-    for (const line of json ? [JSON.stringify(object)] : lines) await terminal.print(line);
-    return flags.acceptLoss ? exitStatus.done : exitStatus.failed;
-  },
+  run: recoverDirectory,
 });

@@ -1,7 +1,7 @@
 /** `trilog tls`: certificates for a small cluster, without an authority of one's own. */
 
 import { defineCommand } from "../lib/tools/cli/command.ts";
-import { issue, openAuthority } from "../lib/tools/credentials/authority.ts";
+import { initTls } from "../lib/tools/credentials/tls_init.ts";
 
 const examples = [
   "trilog tls init ./tls 10.0.0.1 10.0.0.2 10.0.0.3",
@@ -24,18 +24,7 @@ const init = defineCommand({
     // With the day before, in which they begin: Apple takes 825 days in all.
     days: { type: "integer", min: 1, max: 3_650, default: "824", help: "validity of certificates" },
   },
-  async run({ args: { dir, hosts }, flags, json, terminal }) {
-    const authority = await openAuthority(dir);
-    const lines: string[] = [];
-    for (const host of hosts.length === 0 ? ["localhost"] : hosts) {
-      const { cert, key } = await issue(dir, authority, host, flags.days);
-      lines.push(json ? JSON.stringify({ host, cert, key }) : `${host}: ${cert}, ${key}`);
-    }
-    const text = lines.map((line) => `${line}\n`).join("");
-    const wait = terminal.write(new TextEncoder().encode(text));
-    if (wait) await wait;
-    return 0;
-  },
+  run: initTls,
 });
 
 export const command = defineCommand({

@@ -1,13 +1,8 @@
 /** `trilog token`: make the secret of a cluster, and the one that its clients get. */
 
-import { hexOf } from "../lib/base/bytes.ts";
-import { clientToken } from "../lib/consensus/net/keys.ts";
 import { defineCommand } from "../lib/tools/cli/command.ts";
 import { securityFlags } from "../lib/tools/cli/common_flags.ts";
-import type { Terminal } from "../lib/tools/cli/terminal.ts";
-import { readToken } from "../lib/tools/credentials/secrets.ts";
-
-const TOKEN_BYTES = 32;
+import { printClientToken, printNewToken } from "../lib/tools/credentials/tokens.ts";
 
 const create = defineCommand({
   name: "create",
@@ -18,9 +13,7 @@ const create = defineCommand({
     "trilog manager --token-file token --id m1 --listen 10.0.0.1:9001 --data ./m1" +
     " --peers m1=10.0.0.1:9001",
   ],
-  run: ({ terminal }) => {
-    return print(terminal, hexOf(crypto.getRandomValues(new Uint8Array(TOKEN_BYTES))));
-  },
+  run: printNewToken,
 });
 
 const client = defineCommand({
@@ -33,7 +26,7 @@ const client = defineCommand({
     'curl -H "Authorization: Bearer $(cat client-token)" http://10.0.0.1:9201/topics',
   ],
   flags: { tokenFile: { ...securityFlags.tokenFile, required: true } },
-  run: ({ flags, terminal }) => print(terminal, clientToken(readToken(flags))),
+  run: printClientToken,
 });
 
 export const command = defineCommand({
@@ -45,9 +38,3 @@ export const command = defineCommand({
   ],
   subcommands: [create, client],
 });
-
-async function print(terminal: Terminal, text: string): Promise<number> {
-  const wait = terminal.write(new TextEncoder().encode(`${text}\n`));
-  if (wait) await wait;
-  return 0;
-}

@@ -1,26 +1,12 @@
 /** `trilog user`: add, list and remove the users of a cluster, and change their passwords. */
 
-import { SALT_BYTES, verifiersOf } from "../lib/consensus/net/scram.ts";
-import {
-  addUserMethod,
-  type Grant,
-  listUsersMethod,
-  removeUserMethod,
-  setPasswordMethod,
-} from "../lib/queue/protocol/mod.ts";
-import { queueFlags } from "../lib/tools/cli/common_flags.ts";
+import { addUser, changePassword, listUsers, removeUser } from "../lib/tools/admin/users.ts";
 import { defineCommand } from "../lib/tools/cli/command.ts";
-import { printError } from "../lib/tools/cli/terminal.ts";
-import { tableLines } from "../lib/tools/cli/table.ts";
-import {
-  managersCommand,
-  newRequestId,
-  withManagers,
-} from "../lib/tools/operations/managers_client.ts";
-import { newPasswordFlags, readNewPassword } from "./shared/new_password.ts";
+import { queueFlags } from "../lib/tools/cli/common_flags.ts";
+import { newPasswordFlags } from "../lib/tools/credentials/new_password.ts";
+import { managersCommand } from "../lib/tools/operations/managers_client.ts";
 
 const userName = { name: { help: "the user" } } as const;
-const newSalt = () => crypto.getRandomValues(new Uint8Array(SALT_BYTES));
 
 const add = defineCommand({
   name: "add",
@@ -39,36 +25,14 @@ const add = defineCommand({
     ...newPasswordFlags,
     ...queueFlags,
   },
-  run: async ({ flags, args: { name: user }, json, terminal }) => {
-    const verifiers = verifiersOf(await readNewPassword(terminal, flags.newPasswordFile), newSalt);
-    const grants: Grant[] = flags.admin ? [{ right: "admin", topics: "*" }] : [];
-    return await withManagers(flags, async (ask) => {
-      await ask(addUserMethod, { requestId: newRequestId(), user, verifiers, grants });
-      await terminal.print(json ? JSON.stringify({ user, grants }) : `added user ${user}`);
-      if (flags.admin && flags.tokenFile !== undefined && !json) {
-        printError(terminal, "holders of a token keep all rights: give clients users in its place");
-      }
-      return 0;
-    });
-  },
+  run: addUser,
 });
 
 const list = managersCommand({
   name: "list",
   summary: "list the users and their rights",
   examples: ["trilog user list", "trilog user list --json"],
-  async run({ json, terminal }, ask) {
-    const { users } = await ask(listUsersMethod, { consistency: "linearizable" });
-    const lines = json
-      ? users.map(({ name: user, grants, createdAtMs }) =>
-        JSON.stringify({ user, grants, createdAtMs })
-      )
-      : tableLines(
-        ["USER", "RIGHTS"],
-        users.map(({ name, grants }) => [name, rightsText(grants)]),
-      );
-    for (const line of lines) await terminal.print(line);
-  },
+  run: listUsers,
 });
 
 const remove = managersCommand({
@@ -78,10 +42,7 @@ const remove = managersCommand({
     "Its connections lose their rights within moments. After the last user all is open again.",
   examples: ["trilog user remove shop", "trilog user remove shop --json"],
   positionals: userName,
-  async run({ args: { name: user }, json, terminal }, ask) {
-    await ask(removeUserMethod, { requestId: newRequestId(), user });
-    await terminal.print(json ? JSON.stringify({ user }) : `removed user ${user}`);
-  },
+  run: removeUser,
 });
 
 const password = defineCommand({
@@ -94,15 +55,7 @@ const password = defineCommand({
   ],
   positionals: userName,
   flags: { ...newPasswordFlags, ...queueFlags },
-  run: async ({ flags, args: { name: user }, json, terminal }) => {
-    const verifiers = verifiersOf(await readNewPassword(terminal, flags.newPasswordFile), newSalt);
-    return await withManagers(flags, async (ask) => {
-      await ask(setPasswordMethod, { requestId: newRequestId(), user, verifiers });
-      const text = `changed the password of user ${user}`;
-      await terminal.print(json ? JSON.stringify({ user }) : text);
-      return 0;
-    });
-  },
+  run: changePassword,
 });
 
 export const command = defineCommand({
@@ -111,8 +64,3 @@ export const command = defineCommand({
   examples: ["trilog user add root --admin", "trilog user list"],
   subcommands: [add, list, remove, password],
 });
-
-/** Such as `produce logs-*, consume orders`; `-` for none. */
-export function rightsText(grants: readonly Grant[]): string {
-  return grants.map(({ right, topics }) => `${right} ${topics}`).join(", ") || "-";
-}

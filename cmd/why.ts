@@ -1,13 +1,8 @@
 /** `trilog why`: the life of one message. */
 
-import { textOf } from "../lib/base/bytes.ts";
-import { TrilogError } from "../lib/base/errors.ts";
 import { defineCommand } from "../lib/tools/cli/command.ts";
 import { queueFlags } from "../lib/tools/cli/common_flags.ts";
-import { tableLines } from "../lib/tools/cli/table.ts";
-import { withClient } from "../lib/tools/operations/queue_client.ts";
-import { lifeOf, type Place } from "../lib/tools/why/life.ts";
-import { lifeRows } from "../lib/tools/why/wording.ts";
+import { why } from "../lib/tools/why/why.ts";
 
 export const command = defineCommand({
   name: "why",
@@ -20,26 +15,5 @@ export const command = defineCommand({
   examples: ["trilog why orders/0@9998", "trilog why orders/0@9998 --json"],
   positionals: { message: { help: "TOPIC/PARTITION@OFFSET, as receipts name it" } },
   flags: queueFlags,
-  run({ flags, args, json, terminal }) {
-    const place = placeOf(args.message);
-    return withClient(flags, async (client) => {
-      const life = await lifeOf(client, place);
-      if (json) {
-        const { record: { timestampMs, key, value }, ...rest } = life;
-        const message = { timestampMs, key: key && textOf(key), bytes: value?.length ?? null };
-        await terminal.print(JSON.stringify({ ...rest, message }));
-        return 0;
-      }
-      const [, ...lines] = tableLines(["", "", ""], lifeRows(life));
-      for (const line of lines) await terminal.print(line);
-      return 0;
-    });
-  },
+  run: why,
 });
-
-function placeOf(text: string): Place {
-  const [, topic, partition, offset] = /^(.+)\/(\d{1,9})@(\d{1,15})$/.exec(text) ?? [];
-  if (topic !== undefined) return { topic, partition: Number(partition), offset: Number(offset) };
-  const state = "it is no TOPIC/PARTITION@OFFSET, such as orders/0@9998";
-  throw new TrilogError("invalid_argument", `Cannot follow ${text}: ${state}`);
-}

@@ -191,6 +191,13 @@ function commandsInTable(files: readonly SourceFile[]): string[] {
   });
 }
 
+/** What needs a loop, a class or a `try` is a command's work, which lib does. */
+function commandsOnlyDeclare(files: readonly SourceFile[]): string[] {
+  const work = /\b(for|while) \(|\btry \{|\bclass \w|\basync function\b/;
+  return files.filter(({ path, text }) => path.startsWith("cmd/") && work.test(withoutProse(text)))
+    .map(({ path }) => `${path} does more than declare a command: move that to lib`);
+}
+
 /** A program by its bare name, other than those of every Unix. */
 const SPAWNED = /\b(?:Deno\.Command|startCommand)\(\s*"(?!(?:\/bin\/sh|sh|bash|env)")([^"]+)"/g;
 
@@ -337,6 +344,12 @@ const RULES: readonly {
     rule: ownStandardLibrary,
     bad: [{ path: "cmd/x.ts", text: `import { join } from "@std/path";` }],
     good: [{ path: "tests/x_test.ts", text: `import { join } from "@std/path";` }],
+  },
+  {
+    sentence: "a file of cmd declares its flags and calls a function",
+    rule: commandsOnlyDeclare,
+    bad: [{ path: "cmd/x.ts", text: "for (const line of lines) print(line);" }],
+    good: [{ path: "cmd/x.ts", text: `const help = "waits for (at most) a minute";` }],
   },
   {
     sentence: "every command is in the table of main.ts",

@@ -1,12 +1,7 @@
 /** `trilog cluster level`: what the servers of a cluster agree on, and who keeps it from more. */
 
-import { roundedDuration } from "../../lib/tools/cli/units.ts";
-import { type LevelState, missingText } from "../../lib/consensus/node/level_service.ts";
-import { levelMethod } from "../../lib/queue/manager/cluster_level.ts";
-import { ofFirstReleases } from "../../lib/tools/operations/level.ts";
+import { showLevel } from "../../lib/tools/admin/level.ts";
 import { managersCommand } from "../../lib/tools/operations/managers_client.ts";
-
-const DEADLINE_MS = 4_000;
 
 export const level = managersCommand({
   name: "level",
@@ -22,18 +17,5 @@ export const level = managersCommand({
     "trilog cluster level --bootstrap 127.0.0.1:7001",
   ],
   flags: { raise: { type: "boolean", help: "raise it now, or say who is missing" } },
-  async run({ flags, json, terminal }, ask) {
-    const request = { raise: flags.raise, deadlineMs: DEADLINE_MS };
-    const state = await ask(levelMethod, request, DEADLINE_MS, DEADLINE_MS).catch(ofFirstReleases);
-    await terminal.print(json ? JSON.stringify(state) : levelText(state));
-  },
+  run: showLevel,
 });
-
-function levelText({ level, next, missing, inMs }: LevelState): string {
-  if (next === null) return `level ${level}; no server knows a higher one`;
-  if (inMs !== null) {
-    return `level ${level}; all servers know level ${next}: it is raised in ` +
-      `${roundedDuration(inMs)}, or now with --raise`;
-  }
-  return [`level ${level}; for level ${next} are missing:`, ...missing.map(missingText)].join("\n");
-}

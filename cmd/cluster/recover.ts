@@ -5,7 +5,7 @@ import { defineCommand } from "../../lib/tools/cli/command.ts";
 import { queueFlags } from "../../lib/tools/cli/common_flags.ts";
 import { withManagers } from "../../lib/tools/operations/managers_client.ts";
 import { recoverPartitions } from "../../lib/tools/operations/partition_recovery.ts";
-import { parsePartition } from "../shared/cluster_view.ts";
+import { parsePartition } from "../../lib/tools/admin/cluster_view.ts";
 
 export const recover = defineCommand({
   name: "recover",

@@ -1,13 +1,13 @@
 /** The form that `trilog grant` and `trilog revoke` share. */
 
-import { grantMethod, type Right, rights } from "../../lib/queue/protocol/mod.ts";
-import { queueFlags } from "../../lib/tools/cli/common_flags.ts";
-import { type Command, defineCommand } from "../../lib/tools/cli/command.ts";
-import { newRequestId, withManagers } from "../../lib/tools/operations/managers_client.ts";
+import { rights } from "../../lib/queue/protocol/mod.ts";
+import { changeRight } from "../../lib/tools/admin/users.ts";
+import type { Command } from "../../lib/tools/cli/command.ts";
+import { managersCommand } from "../../lib/tools/operations/managers_client.ts";
 
 /** A command that gives or takes one right. */
 export function grantCommand(name: "grant" | "revoke", summary: string, details: string): Command {
-  return defineCommand({
+  return managersCommand({
     name,
     summary,
     details,
@@ -17,17 +17,6 @@ export function grantCommand(name: "grant" | "revoke", summary: string, details:
       right: { help: "produce, consume or admin", choices: rights },
       topics: { help: "a topic, or the beginning of names and *" },
     },
-    flags: queueFlags,
-    run: ({ flags, args, json, terminal }) =>
-      withManagers(flags, async (ask) => {
-        const { name: user, topics } = args;
-        const right = args.right as Right;
-        const granted = name === "grant";
-        const grant = { right, topics };
-        await ask(grantMethod, { requestId: newRequestId(), user, grant, granted });
-        const text = granted ? `${user} may ${right} ${topics}` : `${user} lost ${right} ${topics}`;
-        await terminal.print(json ? JSON.stringify({ user, ...grant, granted }) : text);
-        return 0;
-      }),
+    run: (context, ask) => changeRight(name === "grant", context, ask),
   });
 }

@@ -8,7 +8,11 @@ export const systemRandom: Random = {
   below: (bound) => Math.floor(Math.random() * bound),
 };
 
+export function randomBytes(count: number): Uint8Array {
+  return crypto.getRandomValues(new Uint8Array(count));
+}
+
 /** A new identity: 16 hexadecimal digits (64 random bits). */
 export function randomIdentity(): string {
-  return hexOf(crypto.getRandomValues(new Uint8Array(8)));
+  return hexOf(randomBytes(8));
 }

@@ -28,7 +28,7 @@ export const nextRelease: readonly Patch[] = [
     put: "      settings: fields.settings,\n      owner: fields.owner,\n",
   },
   {
-    file: "cmd/topic.ts",
+    file: "lib/tools/admin/topics.ts",
     find: "name, partitions, settings };",
     put: 'name, partitions, settings, owner: name.startsWith("owned") ? "me" : "" };',
   },

@@ -48,6 +48,16 @@ export interface Context<F extends Flags = Flags, P extends Positionals = Positi
   readonly commands: () => Promise<readonly Command[]>;
 }
 
+/** The same for the function that does a command's work: it names the values that it needs. */
+export interface Invocation<Values = unknown, Args = unknown>
+  extends Omit<Context, "flags" | "args"> {
+  readonly flags: Values;
+  readonly args: Args;
+}
+
+/** Positionals that are one word each, and always there. */
+export type Words<Name extends string> = Readonly<Record<Name, string>>;
+
 /** Where a run prints, in which form, and what ends it. */
 export type Telling = Pick<Context, "json" | "terminal" | "signal">;
 

@@ -1,6 +1,7 @@
 /** PURE. Flags that several commands share, so that they read and behave alike. */
 
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
+import type { FlagValues } from "./flags.ts";
 
 /** Managers that a client asks first. */
 export const bootstrapFlags = {
@@ -41,6 +42,7 @@ export const securityFlags = { ...sharedSecurityFlags, ...loginFlags } as const;
 
 /** Flags of everything that asks the queue's managers. */
 export const queueFlags = { ...bootstrapFlags, ...securityFlags } as const;
+export type QueueFlags = FlagValues<typeof queueFlags>;
 
 /** Flags of `manager`, `atm` and `kv`: nodes that replicate one group. */
 export const memberFlags = {

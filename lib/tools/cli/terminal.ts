@@ -50,3 +50,8 @@ export class OutputClosed extends TrilogError {
 export function printError(terminal: Terminal, line: string): void {
   terminal.writeError(`${printable(line, "\n")}\n`);
 }
+
+/** Lines to stdout, as fast as its reader takes them. */
+export async function printLines(terminal: Terminal, lines: Iterable<string>): Promise<void> {
+  for (const line of lines) await terminal.print(line);
+}

@@ -5,6 +5,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { hexOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { randomBytes } from "../../base/system_random.ts";
 import { readBytes } from "../cli/deno_text_file.ts";
 import { pemText } from "./pem.ts";
 import { refuseForeignDirectory, refuseReadable } from "./secrets.ts";
@@ -118,7 +119,7 @@ function isAddress(host: string): boolean {
 function common(days: number) {
   const nowMs = Date.now();
   return {
-    serialNumber: `01${hexOf(crypto.getRandomValues(new Uint8Array(SERIAL_BYTES)))}`,
+    serialNumber: `01${hexOf(randomBytes(SERIAL_BYTES))}`,
     notBefore: new Date(nowMs - EARLIER_MS),
     // The last second counts.
     notAfter: new Date(nowMs + days * DAY_MS - 1_000),

@@ -7,6 +7,7 @@
 import { dirname, join } from "node:path";
 import { hexOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { randomBytes } from "../../base/system_random.ts";
 import {
   type Credential,
   isClientToken,
@@ -143,7 +144,7 @@ function madeSecret(): string {
     throw usage("without HOME or XDG_STATE_HOME servers cannot share a secret: use --token-file");
   }
   const directory = dirname(path);
-  const secret = hexOf(crypto.getRandomValues(new Uint8Array(SECRET_BYTES)));
+  const secret = hexOf(randomBytes(SECRET_BYTES));
   const made = join(directory, `secret.${secret.slice(0, 16)}.tmp`);
   try {
     Deno.mkdirSync(directory, { recursive: true, mode: 0o700 });

@@ -9,8 +9,8 @@ import { replay } from "./replay.ts";
 import { arePositionsKnown, partsOf } from "./state.ts";
 import type { Telling } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
-import { tableLines } from "../cli/table.ts";
-import type { Terminal } from "../cli/terminal.ts";
+import { right, tableLines } from "../cli/table.ts";
+import { printLines, type Terminal } from "../cli/terminal.ts";
 import { roundedSize } from "../cli/units.ts";
 import { EntryKind, type Membership } from "../../consensus/raft/types.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
@@ -224,7 +224,6 @@ function groupLines(group: GroupInspection): string[] {
   lines.push(
     ...faults.map((fault) => `  ${fault.harmless ? "harmless:" : "FAULT"} ${faultLine(fault)}`),
   );
-  const right = (title: string) => ({ title, align: "right" as const });
   const columns = ["SEGMENT", right("FIRST"), right("ENTRIES"), right("SIZE"), right("SYNCED")];
   const rows = segments.map(({ file, first, entries, sizeBytes, syncedBytes }) => [
     fileName(file),
@@ -297,8 +296,4 @@ function kindName(kind: RecordKind): string {
 
 function fileName(path: string): string {
   return path.slice(path.lastIndexOf("/") + 1);
-}
-
-async function printLines(terminal: Terminal, lines: readonly string[]): Promise<void> {
-  for (const line of lines) await terminal.print(line);
 }

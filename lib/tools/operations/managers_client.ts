@@ -14,14 +14,12 @@ import {
   defineCommand,
   type Positionals,
 } from "../cli/command.ts";
-import { queueFlags } from "../cli/common_flags.ts";
+import { type QueueFlags, queueFlags } from "../cli/common_flags.ts";
 import { exitStatus } from "../cli/program.ts";
 import { newCaller } from "../credentials/caller.ts";
 import type { SecretFlags } from "../credentials/secrets.ts";
 import type { TlsFlags } from "../credentials/tls_files.ts";
-import type { Flags, FlagValues } from "../cli/flags.ts";
-
-type ClientFlags = FlagValues<typeof queueFlags>;
+import type { Flags } from "../cli/flags.ts";
 
 /** Time for a request that a person waits for, in milliseconds. */
 const REQUEST_MS = 5_000;
@@ -72,12 +70,12 @@ export function managersCommand<
   const P extends Positionals = {},
 >(
   { run, flags, ...spec }: Omit<CommandSpec<F, P>, "run"> & {
-    run(
+    readonly run: (
       context: Context<F & typeof queueFlags, P>,
       ask: Ask,
       caller: Caller,
       managers: Managers,
-    ): Promise<number | void>;
+    ) => Promise<number | void>;
   },
 ): Command {
   return defineCommand({
@@ -85,7 +83,7 @@ export function managersCommand<
     flags: { ...flags, ...queueFlags } as F & typeof queueFlags,
     run: (context) =>
       withManagers(
-        context.flags as ClientFlags,
+        context.flags as QueueFlags,
         async (...given) => await run(context as never, ...given) ?? exitStatus.done,
       ),
   });

@@ -5,7 +5,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Telling } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
-import { printError } from "../cli/terminal.ts";
+import { printError, printLines } from "../cli/terminal.ts";
 import { groupedNumber } from "../cli/units.ts";
 import {
   type ClusterStatus,
@@ -49,7 +49,7 @@ export async function recoverPartitions(recovery: PartitionRecovery): Promise<nu
       const shown = json
         ? [JSON.stringify(findingObject(finding, acceptLoss))]
         : findingLines(nameOf(place), finding, acceptLoss);
-      for (const line of shown) await terminal.print(line);
+      await printLines(terminal, shown);
     } catch (thrown) {
       // The others do not depend on this one.
       if (places.length === 1 || signal.aborted) throw thrown;

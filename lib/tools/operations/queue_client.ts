@@ -5,12 +5,9 @@ import { TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/listed.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { Client } from "../../queue/client/client.ts";
-import type { queueFlags } from "../cli/common_flags.ts";
-import type { FlagValues } from "../cli/flags.ts";
+import type { QueueFlags } from "../cli/common_flags.ts";
 import { printError, type Terminal } from "../cli/terminal.ts";
 import { clientAccess } from "../credentials/caller.ts";
-
-type ClientFlags = FlagValues<typeof queueFlags>;
 
 /** After this long without an answer a patient command says what it waits for. */
 const NOTICE_MS = 2_000;
@@ -27,7 +24,7 @@ export interface Patience {
 
 /** Connects, runs, and closes whatever happens. Rejects with `cancelled` after the signal. */
 export async function withClient<T>(
-  flags: ClientFlags,
+  flags: QueueFlags,
   run: (client: Client) => Promise<T>,
   { connectMs, terminal = null, signal }: Patience = {},
 ): Promise<T> {

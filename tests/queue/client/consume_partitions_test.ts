@@ -6,8 +6,8 @@ import {
   consumePartitions,
   type Consumption,
   type Queue,
-} from "../../../cmd/consume/partitions.ts";
-import { MessagePrinter } from "../../../cmd/consume/message_printer.ts";
+} from "../../../lib/tools/messages/consume_partitions.ts";
+import { MessagePrinter } from "../../../lib/tools/messages/message_printer.ts";
 import { Progress } from "../../../lib/tools/cli/progress.ts";
 import { PartitionReader } from "../../../lib/queue/client/partition_reader.ts";
 import { alterTopicMethod, listOffsetsMethod } from "../../../lib/queue/protocol/mod.ts";

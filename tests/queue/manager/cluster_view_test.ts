@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { statusLines, statusObject } from "../../../cmd/shared/cluster_view.ts";
+import { statusLines, statusObject } from "../../../lib/tools/admin/cluster_view.ts";
 import {
   CLUSTER_STATES,
   clusterState,

@@ -1,7 +1,11 @@
 /** How a server's file descriptors are divided. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { descriptorLimit, parseLimit, shareDescriptors } from "../../../cmd/shared/descriptors.ts";
+import {
+  descriptorLimit,
+  parseLimit,
+  shareDescriptors,
+} from "../../../lib/tools/launch/deno_descriptors.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 
 Deno.test("the limit is read from the system's own table", () => {

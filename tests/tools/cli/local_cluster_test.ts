@@ -1,5 +1,5 @@
 import { assertEquals, assertNotEquals } from "@std/assert";
-import { withoutAge } from "../../../cmd/shared/local_cluster.ts";
+import { withoutAge } from "../../../lib/tools/launch/local_cluster.ts";
 import { missingQuorum } from "../../../lib/consensus/multiraft/missing_quorum.ts";
 
 /** What a manager says that lacks the majority, after a silence of the others. */

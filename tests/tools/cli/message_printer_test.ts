@@ -1,6 +1,6 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { MessagePrinter } from "../../../cmd/consume/message_printer.ts";
-import { parseTemplate, type Render } from "../../../cmd/consume/message_template.ts";
+import { MessagePrinter } from "../../../lib/tools/messages/message_printer.ts";
+import { parseTemplate, type Render } from "../../../lib/tools/messages/message_template.ts";
 import { displayText, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { BatchRecord } from "../../../lib/queue/batch/batch_reader.ts";

@@ -5,7 +5,7 @@ import {
   jsonReader,
   lineReader,
   separatorOf,
-} from "../../../cmd/produce/message_readers.ts";
+} from "../../../lib/tools/messages/message_readers.ts";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { OPEN_LINE } from "../../../lib/queue/client/lines.ts";

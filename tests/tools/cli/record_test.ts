@@ -2,9 +2,12 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { join } from "@std/path";
-import { measured } from "../../../cmd/bench/figures.ts";
-import { RecordFile } from "../../../cmd/shared/record_file.ts";
-import { RecordedAtmClient, RecordedKvClient } from "../../../cmd/shared/recorded_clients.ts";
+import { measured } from "../../../lib/tools/bench/figures.ts";
+import { RecordFile } from "../../../lib/tools/applications/deno_record_file.ts";
+import {
+  RecordedAtmClient,
+  RecordedKvClient,
+} from "../../../lib/tools/applications/recorded_clients.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { checkHistory } from "../../../lib/tools/check/linearizability.ts";
 import { readHistory } from "../../../lib/tools/check/history.ts";

@@ -7,7 +7,7 @@ import {
   secretLine,
   serverSecret,
 } from "../../../lib/tools/credentials/secrets.ts";
-import { sharesWithHttp } from "../../../cmd/shared/server_setup.ts";
+import { sharesWithHttp } from "../../../lib/tools/launch/deno_server_setup.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { clientToken } from "../../../lib/consensus/net/keys.ts";
 import { defineCommand } from "../../../lib/tools/cli/command.ts";

@@ -1,5 +1,5 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { TerminalSession } from "../../../cmd/shared/terminal_session.ts";
+import { TerminalSession } from "../../../lib/tools/applications/terminal_session.ts";
 import type { Repl, Reply } from "../../../lib/tools/cli/repl.ts";
 import { type FakeOptions, FakeTerminal } from "./fake_terminal.ts";
 

@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { HELD_BYTES, UnreadOutput } from "../../../cmd/consume/unread_output.ts";
+import { HELD_BYTES, UnreadOutput } from "../../../lib/tools/messages/unread_output.ts";
 
 /** A pipe that takes each write after a time; `read` has the offset up to which all counts as read. */
 function pipe() {

@@ -1,0 +1,76 @@
+/** `trilog consume`: the messages of a topic as lines on stdout. */
+
+import { defineCommand } from "../lib/tools/cli/command.ts";
+import { followFlag, queueFlags } from "../lib/tools/cli/common_flags.ts";
+import { consumeTopic } from "../lib/tools/messages/consume.ts";
+
+/** Messages that `--last` keeps in memory at most. */
+const MOST_LAST = 100_000;
+
+const flags = {
+  partition: { type: "integer", min: 0, help: "only this partition" },
+  from: {
+    type: "string",
+    default: "earliest",
+    placeholder: "POSITION",
+    help:
+      "earliest, latest, an offset, -N for N before the end, or a time such as 2026-11-21T08:00Z",
+  },
+  last: {
+    type: "integer",
+    min: 1,
+    max: MOST_LAST,
+    help: "the last N messages of all partitions together, by time",
+  },
+  group: { type: "name", help: "take part in this consumer group", completion: "group" },
+  sessionTimeout: {
+    type: "duration",
+    default: "10s",
+    help: "with --group: after this long without a heartbeat other members take over",
+  },
+  instance: {
+    type: "name",
+    help: "with --group and --follow: started again under this name it gets its partitions back",
+  },
+  onBehind: {
+    type: "choice",
+    choices: ["fail", "earliest", "latest"],
+    default: "fail",
+    help: "what to do where retention dropped the next message",
+    former: { name: "onOutOfRange", words: { error: "fail" } },
+  },
+  max: { type: "integer", min: 1, help: "stop after this many messages" },
+  follow: followFlag,
+  withMetadata: { type: "boolean", help: "print partition, offset, time and key as well" },
+  format: { type: "string", placeholder: "TEMPLATE", help: "print by a template; see above" },
+  ...queueFlags,
+} as const;
+
+export const command = defineCommand({
+  name: "consume",
+  summary: "print the messages of a topic",
+  details:
+    "Stops at the end there was when it started; --follow goes on. One message a line, as\n" +
+    "the bytes that were produced; --json and --with-metadata show the place of each.\n" +
+    'With --json a message that is not UTF-8 is shown in base64, with "encoding":"base64".\n' +
+    "With --group it shares the topic with the group's other members, goes on where the\n" +
+    "group has come to, and commits what it has printed; Ctrl-C and SIGTERM commit and leave.\n" +
+    "What a pipe has taken is printed: `| head -1` may take a hundred messages from the group\n" +
+    "and show one. --max 1 takes one. Of a pipe that breaks the last 64 KiB come again.\n" +
+    "`trilog work` finishes each message by itself.\n" +
+    "A template may hold: %s value, %S its length, %R the same as 4 bytes, %k key, %K its\n" +
+    "length (-1: there is none), %t topic, %p partition, %o offset, %T milliseconds since\n" +
+    "1970, %h headers, %c how the batch is compressed, %% a percent sign, \\n \\r \\t \\\\\n" +
+    "\\xHH. No newline is added.",
+  examples: [
+    "trilog consume logs",
+    "trilog consume logs --last 20 --follow --with-metadata",
+    "trilog consume logs --group billing --follow",
+    "trilog consume logs --group billing --max 100 | jq -R .",
+    "trilog consume logs --format '%p/%o %k %s %h\\n'",
+  ],
+  positionals: { topic: { help: "the topic", completion: "topic" } },
+  interruption: "graceful",
+  flags,
+  run: consumeTopic,
+});

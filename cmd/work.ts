@@ -1,0 +1,57 @@
+/** `trilog work`: runs a command for each message of a topic, shared with other workers. */
+
+import { defineCommand } from "../lib/tools/cli/command.ts";
+import { queueFlags } from "../lib/tools/cli/common_flags.ts";
+import { workOnTopic } from "../lib/tools/messages/work.ts";
+
+const flags = {
+  group: { type: "name", required: true, help: "workers of a group share its jobs" },
+  parallel: { type: "integer", min: 1, max: 1_024, default: "1", help: "commands at a time" },
+  batch: {
+    type: "integer",
+    min: 1,
+    max: 10_000,
+    default: "1",
+    help: "hand up to N jobs to a command, a line each; they share its exit status",
+  },
+  retries: { type: "integer", min: 0, help: "tries after the first; a new group has 12" },
+  backoff: {
+    type: "string",
+    placeholder: "TIME..TIME",
+    help: "pause before the first retry, and the longest; a new group has 1s..10m",
+  },
+  deadLetters: {
+    type: "name",
+    help: "existing topic that gets copies of jobs that are given up",
+    completion: "topic",
+  },
+  rejectStatus: { type: "integer", min: 1, max: 255, help: "exit status that gives a job up" },
+  ordered: { type: "boolean", help: "jobs of a key one after the other, in order" },
+  lease: { type: "duration", help: "silence after which others get a worker's jobs; 30s" },
+  max: { type: "integer", min: 1, help: "stop after this many jobs" },
+  idle: { type: "duration", help: "stop when there was no job for so long" },
+  ...queueFlags,
+} as const;
+
+export const command = defineCommand({
+  name: "work",
+  summary: "run a command for each message of a topic, shared with other workers",
+  details: "Each message is a job of its own: any number of workers share the jobs of a group,\n" +
+    "whatever the number of partitions. The command gets the message on standard input, and\n" +
+    "TRILOG_KEY, TRILOG_OFFSET, TRILOG_ATTEMPT and TRILOG_HEADER_... in its environment.\n" +
+    "Exit status 0: the job is done. 75: it is tried again, and that does not count. Any other:\n" +
+    "it is tried again after a pause, and after the last retry given up. A worker that is\n" +
+    "killed loses its jobs to others after the lease. --retries, --backoff, --dead-letters,\n" +
+    "--ordered and --lease are settings of the group: they hold for all its workers.\n" +
+    "Ctrl-C lets running commands finish, and gives the other jobs back.",
+  examples: [
+    "trilog work jobs --group mail --parallel 4 -- ./send.sh",
+    "trilog work jobs --group mail --retries 5 --backoff 1s..10m --dead-letters dead -- ./send.sh",
+    "trilog work orders --group index --batch 100 --idle 10s -- ./index.py",
+  ],
+  positionals: { topic: { help: "the topic", completion: "topic" } },
+  words: "the command to run, with its arguments",
+  interruption: "graceful",
+  flags,
+  run: workOnTopic,
+});

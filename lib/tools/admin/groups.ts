@@ -1,0 +1,270 @@
+/** What `trilog group` does with consumer groups and work groups, and how it shows them. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import {
+  type GroupPosition,
+  groupPositions,
+  resetGroup,
+  type ResetTarget,
+} from "../../queue/client/group_offsets.ts";
+import {
+  deleteWork,
+  describeWork,
+  oldestAtMs,
+  resetWorkTo,
+  resolveDead,
+  saveWork,
+  workGroups,
+} from "../../queue/client/work_groups.ts";
+import { shownGroupName, storedGroupName } from "../../queue/protocol/group_names.ts";
+import {
+  deleteGroupMethod,
+  describeGroupMethod,
+  type GroupDescription,
+  listGroupsMethod,
+  noSuchWork,
+} from "../../queue/protocol/mod.ts";
+import type { Invocation, Words } from "../cli/command.ts";
+import type { QueueFlags } from "../cli/common_flags.ts";
+import { right, tableLines } from "../cli/table.ts";
+import { printLines } from "../cli/terminal.ts";
+import { counted, groupedNumber, roundedDuration } from "../cli/units.ts";
+import { parsePosition } from "../operations/log_position.ts";
+import { lossText } from "../operations/lost_messages.ts";
+import { newRequestId } from "../operations/managers_client.ts";
+import { withClient } from "../operations/queue_client.ts";
+import { deadLines, workLines } from "./work_view.ts";
+
+/** Time for a request that a person waits for, in milliseconds. */
+const REQUEST_MS = 5_000;
+
+export function listGroups({ flags, json, terminal }: Invocation<QueueFlags>): Promise<number> {
+  return withClient(flags, async (client) => {
+    const request = { consistency: "linearizable" } as const;
+    const consuming = client.managers.request(listGroupsMethod, request, REQUEST_MS);
+    const working = (await workGroups(client)).map(({ group: name, workers, ...group }) => ({
+      name,
+      state: "work",
+      members: workers,
+      ...group,
+    }));
+    const groups = [...(await consuming).groups, ...working];
+    if (json) {
+      for (const { name, ...group } of groups) {
+        await terminal.print(JSON.stringify({ group: shownGroupName(name), ...group }));
+      }
+      return 0;
+    }
+    const columns = ["GROUP", "STATE", right("MEMBERS"), right("PARTITIONS"), "TOPICS"];
+    const rows = groups.map(({ name, state, members, partitions, topics }) => [
+      shownGroupName(name),
+      state,
+      members,
+      partitions,
+      topics.join(" ") || "-",
+    ]);
+    await printLines(terminal, tableLines(columns, rows));
+    return 0;
+  });
+}
+
+export function describeGroup(
+  { flags, args, json, terminal }: Invocation<QueueFlags, Words<"group">>,
+): Promise<number> {
+  return withClient(flags, async (client) => {
+    const work = await describeWork(client, args.group);
+    if (work !== null) {
+      const oldest = await oldestAtMs(client, work);
+      const ageMs = oldest === null ? null : Math.max(0, systemClock.wallMs() - oldest);
+      const lines = json
+        ? [JSON.stringify({ ...work, oldestAtMs: oldest })]
+        : workLines(work, ageMs);
+      await printLines(terminal, lines);
+      return 0;
+    }
+    const description = await client.managers.request(
+      describeGroupMethod,
+      { group: storedName(args.group) },
+      REQUEST_MS,
+    );
+    const positions = await groupPositions(client, description);
+    if (json) {
+      const { group: { name: _, ...summary }, members } = description;
+      await terminal.print(
+        JSON.stringify({
+          group: args.group,
+          ...summary,
+          members,
+          partitions: positions,
+        }),
+      );
+      return 0;
+    }
+    await printLines(terminal, describeLines(description, positions));
+    return 0;
+  });
+}
+
+interface ResetOffsetsFlags extends QueueFlags {
+  readonly topic: string;
+  readonly partition: number | undefined;
+  readonly to: string | undefined;
+  readonly by: number | undefined;
+}
+
+export function resetOffsets(
+  { flags, args: { group }, json, terminal }: Invocation<ResetOffsetsFlags, Words<"group">>,
+): Promise<number> {
+  const to = targetOf(flags);
+  return withClient(flags, async (client) => {
+    const { topic, partition = null } = flags;
+    const work = await describeWork(client, group);
+    const partitions = work === null
+      ? await resetGroup(client, storedName(group), topic, to, { partition })
+      : await resetWorkTo(client, work, topic, to, partition);
+    if (json) {
+      await terminal.print(JSON.stringify({ group, topic: flags.topic, partitions }));
+      return 0;
+    }
+    for (const { partition, offset } of partitions) {
+      await terminal.print(
+        `group ${group} goes on in ${flags.topic}/${partition} at offset ${offset}`,
+      );
+    }
+    return 0;
+  });
+}
+
+export function deleteGroup(
+  { flags, args: { group }, json, terminal }: Invocation<QueueFlags, Words<"group">>,
+): Promise<number> {
+  return withClient(flags, async (client) => {
+    if (!await deleteWork(client, group)) {
+      const request = { requestId: newRequestId(), group: storedName(group) };
+      await client.managers.request(deleteGroupMethod, request, REQUEST_MS);
+    }
+    await terminal.print(json ? JSON.stringify({ group }) : `deleted group ${group}`);
+    return 0;
+  });
+}
+
+interface DeadJobsFlags extends QueueFlags {
+  readonly revive: boolean;
+  readonly drop: boolean;
+}
+
+export function deadJobs(
+  { flags, args: { group }, json, terminal }: Invocation<DeadJobsFlags, Words<"group">>,
+): Promise<number> {
+  if (flags.revive && flags.drop) {
+    throw new TrilogError("usage", "Cannot resolve dead jobs: give either --revive or --drop");
+  }
+  return withClient(flags, async (client) => {
+    if (!flags.revive && !flags.drop) {
+      const work = await saveWork(client, group);
+      if (work === null) throw noSuchWork(group);
+      await printLines(terminal, deadLines(work, json));
+      return 0;
+    }
+    const jobs = await resolveDead(client, group, flags.revive ? "revive" : "drop");
+    if (jobs === null) throw noSuchWork(group);
+    const done = flags.revive ? "waiting again" : "finished";
+    await terminal.print(
+      json ? JSON.stringify({ group, jobs }) : `${counted(jobs, "job")} ${done}`,
+    );
+    return 0;
+  });
+}
+
+/** Kafka's groups may have any name; one that no group can have is refused by the managers. */
+function storedName(group: string): string {
+  return storedGroupName(group) ?? group;
+}
+
+function targetOf(
+  { to, by }: Record<"to", string | undefined> & Record<"by", number | undefined>,
+): ResetTarget {
+  if ((to === undefined) === (by === undefined)) {
+    throw new TrilogError("usage", "Cannot reset: give either --to or --by");
+  }
+  if (by !== undefined) return { kind: "moved", by };
+  const position = parsePosition(to!);
+  if (position !== null) return position;
+  throw new TrilogError(
+    "usage",
+    `Cannot reset to ${JSON.stringify(to)}: expected earliest, latest, an offset, -N or a time`,
+  );
+}
+
+const STRATEGIES: Readonly<Record<GroupDescription["group"]["strategy"], string>> = {
+  range: "range",
+  round_robin: "round robin",
+  kafka: "divided by Kafka clients",
+};
+
+function describeLines(
+  { group, members }: GroupDescription,
+  positions: readonly GroupPosition[],
+): string[] {
+  const lag = positions.reduce((sum, position) => sum + position.lag, 0);
+  const lines = [
+    `group ${shownGroupName(group.name)} is ${group.state}: ${
+      counted(members.length, "member")
+    }, ` +
+    `${counted(lag, "message")} behind, ${STRATEGIES[group.strategy]}`,
+  ];
+  if (members.length > 0) lines.push("", ...memberLines(members, positions));
+  if (positions.length > 0) lines.push("", ...positionLines(positions));
+  const notes = positions.flatMap((position) => missedLines(group.name, position));
+  if (notes.length > 0) lines.push("", ...notes);
+  return lines;
+}
+
+/** What the lag does not show. */
+function missedLines(
+  group: string,
+  { topic, partition, beyondEnd, lost }: GroupPosition,
+): string[] {
+  const place = `${topic}/${partition}`;
+  const lines: string[] = [];
+  if (beyondEnd > 0) {
+    lines.push(
+      `${place}: the group is beyond the end, and skips the next ${counted(beyondEnd, "message")}:`,
+      `  trilog group reset ${group} --topic ${topic} --partition ${partition} --to latest`,
+    );
+  }
+  return [...lines, ...lost.map((range) => lossText({ topic, partition, ...range }))];
+}
+
+function memberLines(
+  members: GroupDescription["members"],
+  positions: readonly GroupPosition[],
+): string[] {
+  return tableLines(
+    ["MEMBER", "CLIENT", "HOST", "INSTANCE", right("PARTITIONS"), right("SESSION"), right("HEARD")],
+    members.map(({ id, client, host, instance, sessionTimeoutMs, lastHeardMs }) => [
+      id,
+      client || "-",
+      host ?? "-",
+      instance ?? "-",
+      positions.filter(({ owner }) => owner === id).length,
+      roundedDuration(sessionTimeoutMs),
+      lastHeardMs === null ? "-" : `${roundedDuration(lastHeardMs)} ago`,
+    ]),
+  );
+}
+
+function positionLines(positions: readonly GroupPosition[]): string[] {
+  return tableLines(
+    ["TOPIC", right("PARTITION"), right("COMMITTED"), right("END"), right("LAG"), "MEMBER"],
+    positions.map(({ topic, partition, committed, end, lag, owner, target }) => [
+      topic,
+      partition,
+      committed === null ? "-" : groupedNumber(committed),
+      groupedNumber(end),
+      groupedNumber(lag),
+      owner === target ? owner ?? "-" : `${owner} (moving to ${target ?? "no member"})`,
+    ]),
+  );
+}

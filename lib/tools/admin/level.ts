@@ -1,0 +1,32 @@
+/** Shows a cluster's level, or raises it. */
+
+import { type LevelState, missingText } from "../../consensus/node/level_service.ts";
+import { levelMethod } from "../../queue/manager/cluster_level.ts";
+import type { Invocation } from "../cli/command.ts";
+import { roundedDuration } from "../cli/units.ts";
+import { ofFirstReleases } from "../operations/level.ts";
+import type { Ask } from "../operations/managers_client.ts";
+
+const DEADLINE_MS = 4_000;
+
+interface LevelFlags {
+  readonly raise: boolean;
+}
+
+export async function showLevel(
+  { flags, json, terminal }: Invocation<LevelFlags>,
+  ask: Ask,
+): Promise<void> {
+  const request = { raise: flags.raise, deadlineMs: DEADLINE_MS };
+  const state = await ask(levelMethod, request, DEADLINE_MS, DEADLINE_MS).catch(ofFirstReleases);
+  await terminal.print(json ? JSON.stringify(state) : levelText(state));
+}
+
+function levelText({ level, next, missing, inMs }: LevelState): string {
+  if (next === null) return `level ${level}; no server knows a higher one`;
+  if (inMs !== null) {
+    return `level ${level}; all servers know level ${next}: it is raised in ` +
+      `${roundedDuration(inMs)}, or now with --raise`;
+  }
+  return [`level ${level}; for level ${next} are missing:`, ...missing.map(missingText)].join("\n");
+}

@@ -1,0 +1,260 @@
+/** What `trilog topic` asks of the managers, and how it shows topics. */
+
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import {
+  alterTopicMethod,
+  type AnswerOf,
+  AUTO_CREATE,
+  clusterStatusMethod,
+  compactedMethod,
+  compactionOf,
+  configureTopicMethod,
+  createConfiguredTopicMethod,
+  createTopicMethod,
+  deleteTopicMethod,
+  isUntilDone,
+  metadataMethod,
+  type TopicMetadata,
+  type TopicOption,
+  topicOptionsMethod,
+  type TopicSettings,
+  UNTIL_DONE,
+} from "../../queue/protocol/mod.ts";
+import type { Invocation, Words } from "../cli/command.ts";
+import type { QueueFlags } from "../cli/common_flags.ts";
+import { right, tableLines } from "../cli/table.ts";
+import { printLines } from "../cli/terminal.ts";
+import { counted, formatDuration, formatSize, groupedNumber, roundedSize } from "../cli/units.ts";
+import { partitionRows } from "../explain/cluster_state.ts";
+import { type Ask, newRequestId } from "../operations/managers_client.ts";
+import { withClient } from "../operations/queue_client.ts";
+
+/** For what a broker is asked once. */
+const ASK_MS = 3_000;
+const NOT_BY_USE = { name: AUTO_CREATE, value: "false" } as const;
+const KEPT_UNTIL_DONE = { name: UNTIL_DONE, value: "true" } as const;
+
+interface CreateTopicFlags {
+  readonly partitions: number;
+  readonly retentionBytes: number;
+  readonly retentionTime: number;
+  readonly compact: boolean;
+  readonly autoCreate: "on" | "off";
+  readonly untilDone: boolean;
+}
+
+export async function createTopic(
+  { flags, args: { name }, json, terminal }: Invocation<CreateTopicFlags, Words<"name">>,
+  ask: Ask,
+): Promise<void> {
+  const { partitions } = flags;
+  const settings = { retentionBytes: flags.retentionBytes, retentionMs: flags.retentionTime };
+  const request = { requestId: newRequestId(), name, partitions, settings };
+  const isLimited = settings.retentionBytes + settings.retentionMs > 0;
+  const policy = { name: "cleanup.policy", value: isLimited ? "compact,delete" : "compact" };
+  const options = [
+    ...(flags.compact ? [policy] : []),
+    ...(flags.autoCreate === "on" ? [] : [NOT_BY_USE]),
+    ...(flags.untilDone ? [KEPT_UNTIL_DONE] : []),
+  ];
+  if (options.length === 0) await ask(createTopicMethod, request);
+  else await ask(createConfiguredTopicMethod, { ...request, options });
+  await terminal.print(
+    json
+      ? JSON.stringify({ topic: name, partitions, ...settings })
+      : `created topic ${name} with ${counted(partitions, "partition")}`,
+  );
+}
+
+export async function listTopics({ json, terminal }: Invocation, ask: Ask): Promise<void> {
+  for (const topic of await readTopics(ask, null)) {
+    await terminal.print(json ? JSON.stringify(topicObject(topic)) : topic.name);
+  }
+}
+
+export async function describeTopic(
+  { flags, args: { name }, json, terminal }: Invocation<QueueFlags, Words<"name">>,
+  ask: Ask,
+): Promise<void> {
+  const topic = await readTopic(ask, "describe", name);
+  const status = await ask(clusterStatusMethod, { consistency: "linearizable" });
+  const partitions = await withOffsets(flags, name, partitionRows(status, name));
+  const options = await readOptions(ask, name);
+  if (json) {
+    const own = partitions.map(({ topic: _, ...row }) => row);
+    const settings = Object.fromEntries(options.map(({ name, value }) => [name, value]));
+    await terminal.print(JSON.stringify({ ...topicObject(topic), settings, partitions: own }));
+    return;
+  }
+  await terminal.print(
+    `topic ${name}: ${counted(partitions.length, "partition")}, ${kept(topic.settings, options)}`,
+  );
+  await printLines(terminal, optionLines(options));
+  await printLines(terminal, partitionTable(partitions));
+  await printLines(terminal, compactionLines(partitions));
+}
+
+interface AlterTopicFlags {
+  readonly partitions: number | undefined;
+  readonly retentionBytes: number | undefined;
+  readonly retentionTime: number | undefined;
+  readonly autoCreate: "on" | "off" | undefined;
+  readonly untilDone: "on" | "off" | undefined;
+}
+
+export async function alterTopic(
+  { flags, args: { name }, json, terminal }: Invocation<AlterTopicFlags, Words<"name">>,
+  ask: Ask,
+): Promise<void> {
+  const partitions = flags.partitions ?? null;
+  const retentionBytes = flags.retentionBytes ?? null;
+  const retentionMs = flags.retentionTime ?? null;
+  const isSized = partitions !== null || retentionBytes !== null || retentionMs !== null;
+  const options = [
+    ...(flags.autoCreate === undefined
+      ? []
+      : [{ ...NOT_BY_USE, value: flags.autoCreate === "on" ? null : NOT_BY_USE.value }]),
+    ...(flags.untilDone === undefined
+      ? []
+      : [{ ...KEPT_UNTIL_DONE, value: flags.untilDone === "on" ? KEPT_UNTIL_DONE.value : null }]),
+  ];
+  if (!isSized && options.length === 0) {
+    throw new TrilogError("usage", `Cannot alter topic ${name}: say what is to change`);
+  }
+  if (isSized) {
+    const request = { requestId: newRequestId(), name, partitions, retentionBytes, retentionMs };
+    await ask(alterTopicMethod, request);
+  }
+  if (options.length > 0) {
+    const untouched = { retentionBytes: null, retentionMs: null };
+    const request = { requestId: newRequestId(), name, ...untouched };
+    await ask(configureTopicMethod, { ...request, options });
+  }
+  const topic = await readTopic(ask, "alter", name);
+  const present = await readOptions(ask, name);
+  await terminal.print(
+    json
+      ? JSON.stringify(topicObject(topic))
+      : `topic ${name} now has ${counted(topic.partitions.length, "partition")}, ${
+        kept(topic.settings, present)
+      }`,
+  );
+}
+
+export async function deleteTopic(
+  { args: { name }, json, terminal }: Invocation<unknown, Words<"name">>,
+  ask: Ask,
+): Promise<void> {
+  await ask(deleteTopicMethod, { requestId: newRequestId(), name });
+  await terminal.print(json ? JSON.stringify({ topic: name }) : `deleted topic ${name}`);
+}
+
+async function readTopics(ask: Ask, names: readonly string[] | null) {
+  const request = { topics: names, consistency: "linearizable" } as const;
+  return (await ask(metadataMethod, request)).topics;
+}
+
+async function readTopic(ask: Ask, act: string, name: string): Promise<TopicMetadata> {
+  const topic = (await readTopics(ask, null)).find((topic) => topic.name === name);
+  if (topic !== undefined) return topic;
+  const state = `there is no such topic; trilog topic create ${name} makes it`;
+  throw new TrilogError("no_such_topic", `Cannot ${act} topic ${name}: ${state}`);
+}
+
+/** Settings beside retention; managers of earlier releases have none. */
+async function readOptions(ask: Ask, name: string): Promise<readonly TopicOption[]> {
+  try {
+    const { topics } = await ask(topicOptionsMethod, { consistency: "linearizable" });
+    return topics.find(({ topic }) => topic === name)?.options ?? [];
+  } catch (thrown) {
+    if (toTrilogError(thrown).code === "unsupported_version") return [];
+    throw thrown;
+  }
+}
+
+function optionLines(options: readonly TopicOption[]): string[] {
+  const shown = options.filter(({ name }) => name !== AUTO_CREATE && name !== UNTIL_DONE);
+  return [
+    ...(shown.length === 0
+      ? []
+      : [`set by Kafka's names: ${shown.map(({ name, value }) => `${name}=${value}`).join(" ")}`]),
+    ...(options.some(({ name }) => name === AUTO_CREATE)
+      ? ["once deleted, it is not made again because a Kafka client uses it"]
+      : []),
+  ];
+}
+
+type Row = ReturnType<typeof partitionRows>[number] & {
+  /** The last compaction by key, where there was one. */
+  readonly compacted?: NonNullable<AnswerOf<typeof compactedMethod>["last"]>;
+};
+
+function compactionLines(partitions: readonly Row[]): string[] {
+  return partitions.flatMap(({ partition, compacted }) => {
+    if (compacted === undefined) return [];
+    const { to, timeMs, dropped } = compacted;
+    const time = new Date(timeMs).toISOString();
+    const what = `${counted(dropped, "message")} removed`;
+    return [`partition ${partition} was compacted up to offset ${to} at ${time}: ${what}`];
+  });
+}
+
+/** The managers have the offsets of the last heartbeat, the leaders the present ones. */
+function withOffsets(
+  flags: QueueFlags,
+  topic: string,
+  rows: readonly Row[],
+): Promise<Row[]> {
+  return withClient(flags, (client) =>
+    Promise.all(rows.map(async (row) => {
+      const { partition } = row;
+      const ask = (at: "earliest" | "latest") => client.offset(topic, partition, at);
+      try {
+        const [startOffset, endOffset] = await Promise.all([ask("earliest"), ask("latest")]);
+        const bounds = { deadlineMs: ASK_MS };
+        const { last } = await client.partitionRequest(
+          topic,
+          partition,
+          compactedMethod,
+          {},
+          bounds,
+        )
+          // Brokers of earlier releases compact nothing.
+          .catch(() => ({ last: null }));
+        return { ...row, startOffset, endOffset, ...(last === null ? {} : { compacted: last }) };
+      } catch {
+        return row;
+      }
+    })));
+}
+
+function topicObject({ name, partitions, settings }: TopicMetadata) {
+  return { topic: name, partitions: partitions.length, ...settings };
+}
+
+function partitionTable(partitions: ReturnType<typeof partitionRows>): string[] {
+  return tableLines(
+    [right("PARTITION"), "STATE", "LEADER", "REPLICAS", "OFFSETS", right("SIZE")],
+    partitions.map((row) => [
+      row.partition,
+      row.state,
+      row.leader ?? "-",
+      row.replicas.join(" "),
+      `${groupedNumber(row.startOffset)} to ${groupedNumber(row.endOffset)}`,
+      roundedSize(row.sizeBytes),
+    ]),
+  );
+}
+
+function kept(
+  { retentionBytes, retentionMs }: TopicSettings,
+  options: readonly TopicOption[],
+): string {
+  const bounds = [
+    ...(compactionOf(options) === null ? [] : ["the last message of each key"]),
+    ...(retentionBytes > 0 ? [`${formatSize(retentionBytes)} of each`] : []),
+    ...(retentionMs > 0 ? [`for ${formatDuration(retentionMs)}`] : []),
+    ...(isUntilDone(options) ? ["until every group has finished it"] : []),
+  ];
+  return bounds.length === 0 ? "all is kept" : `kept: ${bounds.join(", ")}`;
+}

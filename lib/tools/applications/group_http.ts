@@ -1,0 +1,69 @@
+/** `--http` of an ATM or a store's node: the page that shows its Raft group live. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import { randomIdentity } from "../../base/system_random.ts";
+import { clientToken } from "../../consensus/net/keys.ts";
+import { LoginAttempts } from "../../consensus/net/login_attempts.ts";
+import { LocalBackend } from "../../consensus/node/backends.ts";
+import type { Node } from "../../consensus/node/node.ts";
+import { serveRaftView } from "../../consensus/node/raft_view.ts";
+import { Access } from "../../queue/access/access.ts";
+import type { ManagerRequests } from "../../queue/access/delegation.ts";
+import { Admission } from "../../queue/http/admission.ts";
+import { HttpRouter } from "../../queue/http/router.ts";
+import { askMethod } from "../../queue/protocol/calls.ts";
+import { groupPageRoutes } from "../dashboard/group_page.ts";
+import { hostOf } from "../../server/cluster_api.ts";
+import { HttpService } from "../../server/http_service.ts";
+import type { ServerOptions } from "../launch/deno_server_setup.ts";
+import { describeEntry } from "../../server/stored_commands.ts";
+
+export interface PageOptions extends ServerOptions {
+  /** Address of the page; undefined: there is none. */
+  readonly http: string | undefined;
+  readonly group: string;
+  /** Most open connections of browsers. */
+  readonly httpConnections: number;
+}
+
+/** A bank and a store have no managers, and no route of the page asks for them. */
+const noManagers: ManagerRequests = {
+  request: ({ name }) =>
+    Promise.reject(new TrilogError("unknown_method", `Cannot ask ${name}: there are no managers`)),
+};
+
+/** Describes the group to the pages of its nodes, and serves one where there is an address. */
+export function serveGroup(
+  node: Node,
+  options: PageOptions & { readonly onFatal: (error: unknown) => void },
+): HttpService | null {
+  // Each client of the group may read all that it holds.
+  serveRaftView(node.process, describeEntry, () => true);
+  const { http: listen, name, logger, group, openToClients, token } = options;
+  if (listen === undefined) return null;
+  const backend = new LocalBackend(node);
+  const router = new HttpRouter({
+    name,
+    clock: systemClock,
+    newIdentity: randomIdentity,
+    logger,
+    admission: new Admission({
+      token: openToClients ? "" : clientToken(token),
+      access: new Access(true),
+      attempts: new LoginAttempts(systemClock),
+    }),
+    managers: noManagers,
+    hostNames: new Set([listen, node.address].map(hostOf)),
+    routes: [],
+    pages: groupPageRoutes({
+      group,
+      status: () => node.status(),
+      statusAt: backend.statusAt.bind(backend),
+      ask: (address, method, request, deadlineMs) =>
+        askMethod(node.process.caller, address, method, request, deadlineMs),
+    }),
+  });
+  const service = { ...options, listen, maxConnections: options.httpConnections };
+  return new HttpService(service, router.handle.bind(router));
+}

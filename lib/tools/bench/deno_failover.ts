@@ -1,0 +1,112 @@
+/** Kills leaders of a cluster of its own and measures how long nothing is acknowledged. */
+
+import { unlessAborted } from "../../base/abort.ts";
+import { utf8 } from "../../base/bytes.ts";
+import { sleep } from "../../base/clock.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import type { Invocation } from "../cli/command.ts";
+import { exitStatus } from "../cli/program.ts";
+import { Samples } from "../cli/samples.ts";
+import { printError, type Terminal } from "../cli/terminal.ts";
+import { Client } from "../../queue/client/client.ts";
+import { createTopicMethod } from "../../queue/protocol/mod.ts";
+import { clientAccess } from "../credentials/caller.ts";
+import { type Plan, planCluster } from "../launch/deno_cluster_plan.ts";
+import { LocalCluster, whenReady } from "../launch/local_cluster.ts";
+import { printFigures, rounded } from "./figures.ts";
+
+const TOPIC = "failover";
+const SETTLE_MS = 1_500;
+const WATCH_MS = 3_000;
+
+export async function benchFailover(
+  { flags, json, terminal, signal }: Invocation<
+    { readonly runs: number; readonly basePort: number }
+  >,
+): Promise<number> {
+  const gaps = await measureFailover(flags.basePort, flags.runs, terminal, signal);
+  if (gaps === null) return exitStatus.interrupted;
+  return await printFigures(terminal, json, {
+    runs: gaps.count,
+    p50Ms: rounded(gaps.quantile(0.5)),
+    maxMs: rounded(gaps.max),
+  });
+}
+
+/**
+ * Gaps in milliseconds, one a kill; a killed broker is started again before the next. Null where
+ * the signal ended it. The cluster and its files are gone afterwards.
+ */
+async function measureFailover(
+  basePort: number,
+  runs: number,
+  terminal: Terminal,
+  signal: AbortSignal,
+): Promise<Samples | null> {
+  const data = Deno.makeTempDirSync({ prefix: "trilog-bench-" });
+  const plan = planCluster({ data, managers: 3, brokers: 3, basePort }, {});
+  const cluster = new LocalCluster(terminal, true);
+  try {
+    return await unlessAborted(gapsOfKills(cluster, plan, runs, terminal), signal);
+  } finally {
+    await cluster.stop();
+    Deno.removeSync(data, { recursive: true });
+  }
+}
+
+async function gapsOfKills(
+  cluster: LocalCluster,
+  plan: Plan,
+  runs: number,
+  terminal: Terminal,
+): Promise<Samples> {
+  await cluster.start([...plan.managers, ...plan.brokers]);
+  await whenReady(plan, clientAccess({}));
+  const client = await Client.connect({ bootstrap: plan.bootstrap });
+  try {
+    const request = {
+      requestId: client.newRequestId(),
+      name: TOPIC,
+      partitions: 1,
+      settings: { retentionBytes: 0, retentionMs: 0 },
+    };
+    await client.managers.request(createTopicMethod, request, WATCH_MS);
+    const gaps = new Samples(runs);
+    for (let run = 1; run <= runs; run += 1) {
+      const gapMs = await gapOfOneKill(client, cluster, plan);
+      printError(terminal, `kill ${run} of ${runs}: ${gapMs.toFixed(0)} ms`);
+      gaps.add(gapMs);
+      await whenReady(plan, clientAccess({}));
+    }
+    return gaps;
+  } finally {
+    client.close();
+  }
+}
+
+/** Sends one message after another, kills the leader in between; the longest pause counts. */
+async function gapOfOneKill(client: Client, cluster: LocalCluster, plan: Plan): Promise<number> {
+  const producer = client.producer({ lingerMs: 0 });
+  const value = utf8("x".repeat(100));
+  let longestMs = 0;
+  let lastMs = systemClock.monotonicMs();
+  let killed = false;
+  const startMs = lastMs;
+  while (lastMs - startMs < SETTLE_MS + WATCH_MS) {
+    await producer.send(TOPIC, { value });
+    const nowMs = systemClock.monotonicMs();
+    if (killed) longestMs = Math.max(longestMs, nowMs - lastMs);
+    lastMs = nowMs;
+    if (!killed && nowMs - startMs > SETTLE_MS) {
+      const { address } = await client.route(TOPIC, 0);
+      const leader = plan.brokers.find((broker) => broker.address === address);
+      if (leader !== undefined) cluster.kill(leader.id);
+      killed = leader !== undefined;
+      lastMs = systemClock.monotonicMs();
+    }
+  }
+  await producer.stop();
+  // Failover must not be measured against a replica that is still returning.
+  await sleep(systemClock, SETTLE_MS);
+  return longestMs;
+}

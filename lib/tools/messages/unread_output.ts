@@ -1,0 +1,85 @@
+/**
+ * What went into a pipe may never be read: `| head` closes it early, a loop of the shell may be
+ * killed. So messages are done only when their reader must have had them, and what lay in a pipe
+ * that broke comes again.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+
+/** What a pipe holds; and with it the buffer of the program that reads it. */
+const PIPE_BYTES = 64 * 1024;
+export const HELD_BYTES = PIPE_BYTES + 8 * 1024;
+
+interface Place {
+  readonly topic: string;
+  readonly partition: number;
+  /** Offset after the last message. */
+  readonly next: number;
+  /** Bytes of output up to there. */
+  readonly end: number;
+}
+
+/** A write into a pipe that may be full and takes longer had to wait for the reader. */
+const PROMPT_MS = 50;
+
+/** A pipe takes what fits without saying whether anyone reads it: then time has to tell. */
+export class UnreadOutput {
+  private places: Place[] = [];
+  private sizeBytes = 0;
+  /** Where the output had come to at the last {@link look}. */
+  private seenBytes = 0;
+  /** Up to where all counts as read. */
+  private settledBytes = 0;
+  private isWriting = false;
+  /** When the reader has had all, at the pace at which it made the last write wait. */
+  private readMs = 0;
+
+  /** `done`: gets each partition's offset up to which all was read. */
+  constructor(
+    private readonly clock: Pick<Clock, "monotonicMs">,
+    private readonly done: (topic: string, partition: number, offset: number) => void,
+  ) {}
+
+  /** Whether the reader is slower than the topic. */
+  get isFull(): boolean {
+    return this.isWriting || this.clock.monotonicMs() < this.readMs;
+  }
+
+  /** Writes messages; `write` resolves with their bytes when the pipe has taken them. */
+  async add(
+    place: Pick<Place, "topic" | "partition" | "next">,
+    write: () => Promise<number>,
+  ): Promise<void> {
+    const startMs = this.clock.monotonicMs();
+    this.isWriting = true;
+    const sizeBytes = await write();
+    this.isWriting = false;
+    const endMs = this.clock.monotonicMs();
+    const waitedMs = endMs - startMs;
+    this.sizeBytes += sizeBytes;
+    const mayBeFull = this.sizeBytes - this.settledBytes > PIPE_BYTES;
+    if (mayBeFull && waitedMs > PROMPT_MS) {
+      this.readMs = endMs + waitedMs * HELD_BYTES / sizeBytes;
+    }
+    this.places.push({ ...place, end: this.sizeBytes });
+    this.settle(this.sizeBytes - HELD_BYTES);
+  }
+
+  /** At an interval: what a pipe that is not full took before the last call was read. */
+  look(): void {
+    if (!this.isFull) this.settle(this.seenBytes);
+    this.seenBytes = this.sizeBytes;
+  }
+
+  /** No more will come: all that the pipe has taken counts as read. */
+  end(): void {
+    if (!this.isWriting) this.settle(this.sizeBytes);
+  }
+
+  private settle(readBytes: number): void {
+    this.settledBytes = Math.max(this.settledBytes, readBytes);
+    const count = this.places.findIndex(({ end }) => end > readBytes);
+    const read = this.places.splice(0, count < 0 ? this.places.length : count);
+    for (const { topic, partition, next } of read) this.done(topic, partition, next);
+  }
+}

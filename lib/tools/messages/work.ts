@@ -1,0 +1,139 @@
+/** Takes jobs of a work group, and has a command run for them until it is to stop. */
+
+import { TrilogError } from "../../base/errors.ts";
+import { every } from "../../base/periodic.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import type { Client } from "../../queue/client/client.ts";
+import type { WorkOptions } from "../../queue/client/work_options.ts";
+import type { Invocation, Words } from "../cli/command.ts";
+import type { QueueFlags } from "../cli/common_flags.ts";
+import { printError } from "../cli/terminal.ts";
+import { counted, parseDuration } from "../cli/units.ts";
+import { withClient } from "../operations/queue_client.ts";
+import { type Fate, handle, type Handling } from "./job_handling.ts";
+
+const IDLE_LOOK_MS = 100;
+
+interface WorkFlags extends QueueFlags {
+  readonly group: string;
+  readonly parallel: number;
+  readonly batch: number;
+  readonly retries: number | undefined;
+  readonly backoff: string | undefined;
+  readonly deadLetters: string | undefined;
+  readonly rejectStatus: number | undefined;
+  readonly ordered: boolean;
+  readonly lease: number | undefined;
+  readonly max: number | undefined;
+  readonly idle: number | undefined;
+}
+
+export function workOnTopic(
+  { flags, args: { topic }, words, json, terminal, signal }: Invocation<WorkFlags, Words<"topic">>,
+): Promise<number> {
+  if (words.length === 0) {
+    throw new TrilogError("usage", "Cannot work: the command is missing; put it after --");
+  }
+  const options = workOptions(flags);
+  return withClient(flags, async (client) => {
+    // Fails at once where there is none, or no right to use it.
+    await client.topic(topic);
+    const handling = {
+      command: words,
+      rejectStatus: flags.rejectStatus ?? null,
+      lines: flags.batch > 1,
+      remark: (text: string) => printError(terminal, text),
+    };
+    const counts = await workAll(client, topic, options, flags, handling, signal);
+    if (json) await terminal.print(JSON.stringify(counts));
+    else printError(terminal, summaryOf(counts));
+    return signal.aborted ? 130 : 0;
+  }, { signal });
+}
+
+function workOptions(flags: WorkFlags): WorkOptions {
+  const { group, retries, backoff, deadLetters, lease, ordered, parallel, batch, max } = flags;
+  const [first, longest] = backoff === undefined ? [] : backoffOf(backoff);
+  const given = {
+    retries,
+    backoffMs: first,
+    longestBackoffMs: longest,
+    deadLetters,
+    leaseMs: lease,
+    ordered: ordered || undefined,
+  };
+  const named = Object.fromEntries(
+    Object.entries(given).filter(([, value]) => value !== undefined),
+  );
+  const prefetch = Math.min(Math.max(parallel * batch * 2, 16), max ?? Infinity);
+  return { group, name: "trilog-work", prefetch, ...named };
+}
+
+function backoffOf(text: string): [first: number, longest: number] {
+  const [first, longest = first, ...more] = text.split("..").map(parseDuration);
+  if (first == null || longest == null || more.length > 0 || longest < first) {
+    const expected = "expected a shortest and a longest pause, such as 1s..10m";
+    throw new TrilogError("usage", `Cannot use --backoff ${JSON.stringify(text)}: ${expected}`);
+  }
+  return [first, longest];
+}
+
+type Counts = Record<Fate, number>;
+
+async function workAll(
+  client: Client,
+  topic: string,
+  options: WorkOptions,
+  { parallel, batch, max = Infinity, idle }: WorkFlags,
+  handling: Handling,
+  signal: AbortSignal,
+): Promise<Counts> {
+  const counts: Counts = { done: 0, failed: 0, "put back": 0, "given up": 0 };
+  const worker = client.work(topic, options);
+  signal.addEventListener("abort", () => void worker.stop(), { once: true });
+  let begun = 0;
+  let underWay = 0;
+  let failure: unknown = null;
+  let lastMs = systemClock.monotonicMs();
+  const isIdle = () => {
+    const nowMs = systemClock.monotonicMs();
+    if (!worker.isConnected || underWay > 0) lastMs = nowMs;
+    return nowMs - lastMs >= (idle ?? Infinity);
+  };
+  const work = async () => {
+    while (begun < max && failure === null) {
+      // They count before they are here: else each of the parallel commands would wait for the last one.
+      const most = Math.min(batch, max - begun);
+      begun += most;
+      const jobs = await worker.nextBatch(most);
+      begun -= most - jobs.length;
+      if (jobs.length === 0) return;
+      underWay += 1;
+      const fate = await handle(jobs, handling).finally(() => underWay -= 1);
+      counts[fate] += jobs.length;
+    }
+  };
+  const watch = idle === undefined
+    ? null
+    : every(systemClock, IDLE_LOOK_MS, () => isIdle() && void worker.stop());
+  try {
+    await Promise.all(Array.from({ length: parallel }, () =>
+      work().catch((thrown) => {
+        failure ??= thrown;
+        // The others finish what they have begun.
+        return worker.stop();
+      })));
+  } finally {
+    watch?.cancel();
+    await worker.stop();
+  }
+  if (failure !== null) throw failure;
+  return counts;
+}
+
+function summaryOf(counts: Counts): string {
+  const parts = Object.entries(counts).filter(([fate, count]) => fate === "done" || count > 0);
+  const [[, done], ...others] = parts;
+  return [`${counted(done, "job")} done`, ...others.map(([fate, count]) => `${count} ${fate}`)]
+    .join(", ");
+}

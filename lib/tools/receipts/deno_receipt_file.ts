@@ -1,0 +1,70 @@
+/** The file that `produce --receipts` writes and `verify --receipts` reads. */
+
+import { displayText, utf8 } from "../../base/bytes.ts";
+import { type Timer } from "../../base/clock.ts";
+import { type ErrorCode, TrilogError } from "../../base/errors.ts";
+import { limits } from "../../base/limits.ts";
+import { textChunks } from "../../base/text_encoding.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import { lineContent, readLineBatches } from "../cli/lines.ts";
+import { systemState } from "../cli/system_errors.ts";
+import { Receipts } from "./receipts.ts";
+
+/** Receipts are written so long after the first of them came. */
+const GATHERING_MS = 100;
+
+export class ReceiptFile {
+  private readonly file: Deno.FsFile;
+  private lines: string[] = [];
+  private timer: Timer | null = null;
+
+  constructor(private readonly path: string, private readonly onFailed: (error: unknown) => void) {
+    this.file = attempt("usage", "write", path, () => {
+      return Deno.openSync(path, { append: true, create: true });
+    });
+  }
+
+  add(line: string): void {
+    this.lines.push(line);
+    this.timer ??= systemClock.after(GATHERING_MS, () => this.write());
+  }
+
+  private write(): void {
+    this.timer?.cancel();
+    this.timer = null;
+    const bytes = utf8(this.lines.join(""));
+    this.lines = [];
+    try {
+      attempt("disk_failed", "write", this.path, () => {
+        for (let at = 0; at < bytes.length;) at += this.file.writeSync(bytes.subarray(at));
+      });
+    } catch (thrown) {
+      this.onFailed(thrown);
+    }
+  }
+
+  /** All receipts are on the disk when it returns. */
+  close(): void {
+    this.write();
+    attempt("disk_failed", "write", this.path, () => this.file.syncSync());
+    this.file.close();
+  }
+}
+
+export async function readReceipts(path: string): Promise<Receipts> {
+  const receipts = new Receipts();
+  const file = attempt("usage", "read", path, () => Deno.openSync(path));
+  for await (const lines of readLineBatches(textChunks(file.readable), limits.recordBytes)) {
+    for (const line of lines) receipts.add(displayText(lineContent(line)));
+  }
+  return receipts;
+}
+
+function attempt<T>(code: ErrorCode, act: string, path: string, run: () => T): T {
+  try {
+    return run();
+  } catch (thrown) {
+    const message = `Cannot ${act} receipts in ${path}: ${systemState(thrown)}`;
+    throw new TrilogError(code, message, { cause: thrown });
+  }
+}
