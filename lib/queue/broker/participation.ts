@@ -68,7 +68,7 @@ interface Participant extends Place {
   requireLeader(act: string): void;
 }
 
-/** A question that is not answered yet. */
+/** A question to a coordinator. */
 interface Asking {
   readonly epoch: number;
   answered: Promise<void>;
@@ -78,8 +78,8 @@ interface Asking {
 
 export class Participation {
   coordinators = NO_COORDINATORS;
-  /** Epochs of the transactions that may write, by producer, in this term. */
-  private readonly admitted = new Map<number, number>();
+  /** The transactions that may write, by producer, in this term. */
+  private readonly admitted = new Map<number, Asking>();
   private readonly asking = new Map<number, Asking>();
   private term = 0;
   /** Ends that came in this turn. */
@@ -90,7 +90,7 @@ export class Participation {
   constructor(private readonly partition: Participant, private readonly clock: Clock) {}
 
   /**
-   * Null where a batch may be appended at once; else resolves when it may, for all batches of a producer in
+   * Null for a batch of no transaction; else resolves when it may be appended, for all batches of a producer in
    * the order in which they came. Rejects with {@link NotInTransaction}.
    */
   admit(header: BatchHeader): Promise<void> | null {
@@ -101,7 +101,9 @@ export class Participation {
     this.noteTerm();
     const asking = this.asking.get(producerId);
     if (asking?.epoch === epoch) return asking.answered;
-    if (this.admitted.get(producerId) === epoch) return null;
+    // Those that have waited for the answer may not have gone on yet: this one follows them.
+    const admitted = this.admitted.get(producerId);
+    if (admitted?.epoch === epoch) return admitted.answered;
     const asked: Asking = { epoch, answered: Promise.resolve(), isOutdated: false };
     this.asking.set(producerId, asked);
     return asked.answered = this.askFor(header, asked).finally(() => {
@@ -167,7 +169,7 @@ export class Participation {
       throw new TrilogError("not_leader", `Cannot produce to ${label}: its leader has changed`);
     }
     this.noteTerm();
-    this.admitted.set(producerId, producerEpoch);
+    this.admitted.set(producerId, asked);
   }
 
   private ask(producerId: number, producerEpoch: number): ReturnType<Coordinators["takesPart"]> {

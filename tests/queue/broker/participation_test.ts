@@ -102,6 +102,16 @@ Deno.test("a transaction's first batch waits for the coordinator, and those behi
   assertEquals(cluster.asked, [P, P, P]);
 });
 
+Deno.test("a batch that comes in the moment of the coordinator's answer overtakes none", async () => {
+  for (let steps = 0; steps < 20; steps += 1) {
+    const cluster = new Cluster();
+    cluster.open.add(P);
+    const first = cluster.send("a", P);
+    for (let step = 0; step < steps; step += 1) await Promise.resolve();
+    assertEquals(await Promise.all([first, cluster.send("b", P)]), [0, 1], `after ${steps} steps`);
+  }
+});
+
 Deno.test("a batch of a former owner is told of the next one", async () => {
   const cluster = new Cluster();
   const { participation } = cluster.partition;
