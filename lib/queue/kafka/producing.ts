@@ -3,6 +3,7 @@
  * old clients are converted, and large compressed batches divided (`large_batches.ts`).
  */
 
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { producerOf } from "../batch/batch_header.ts";
 import { batchOfMessageSet, isMessageSet } from "../batch/message_set.ts";
@@ -10,6 +11,7 @@ import { WithoutKeys } from "../broker/producing.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import { type Handler, type RequestContext, requireRight } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
+import { FirstBatches } from "./first_batches.ts";
 import type { KafkaHost } from "./host.ts";
 import { LargeBatches } from "./large_batches.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
@@ -34,6 +36,7 @@ export function produceHandler(
   configs: Pick<TopicConfigs, "lastKnown" | "learn">,
 ): Handler<"Produce"> {
   const batches = new LargeBatches(host.clock);
+  const firsts = new FirstBatches(host.clock);
   return async ({ acks, topicData }, context) => {
     const isKnown = acks === -1 || acks === 0 || acks === 1;
     // A client that wants no answer may leave at once: its batches are stored all the same.
@@ -45,7 +48,7 @@ export function produceHandler(
       partitionData.map(({ index, records }) => () => {
         answers.push(
           isKnown
-            ? append({ host, context, configs, store }, topic, index, records)
+            ? append({ host, context, configs, firsts, store }, topic, index, records)
             : { index, errorCode: kafkaError.invalidRequiredAcks, baseOffset: -1 },
         );
       })
@@ -81,20 +84,23 @@ interface Producing {
   readonly host: KafkaHost;
   readonly context: RequestContext;
   readonly configs: Pick<TopicConfigs, "lastKnown">;
+  readonly firsts: FirstBatches;
   readonly store: Store;
 }
 
 async function append(
-  { host, context, configs, store }: Producing,
+  { host, context, configs, firsts, store }: Producing,
   named: NamedTopic,
   index: number,
   records: Uint8Array | null,
 ): Promise<PartitionResponse> {
+  const sent = { peer: context.peer, named, index, batch: records ?? EMPTY_BYTES };
   try {
     const topic = nameOf(host, named, index);
     requireRight(context, "produce", topic);
     const partition = requirePartition(host, topic, index);
     if (records === null) throw new TrilogError("invalid_batch", "Cannot produce: no records");
+    firsts.requireTurn(sent, partition);
     const nowMs = host.clock.wallMs();
     const batch = isMessageSet(records) ? batchOfMessageSet(records, nowMs) : records;
     const logAppendTimeMs = obeyTopic(configs, topic, batch, nowMs);
@@ -109,7 +115,8 @@ async function append(
       logStartOffset: partition.startOffset,
     };
   } catch (thrown) {
-    const errorMessage = toTrilogError(thrown).message;
+    const { message: errorMessage, retryable } = toTrilogError(thrown);
+    if (retryable) firsts.noteRefusal(sent);
     const recordErrors = (thrown instanceof WithoutKeys ? thrown.places.slice(0, MOST_NAMED) : [])
       .map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: "It has no key." }));
     return { index, errorCode: kafkaErrorOf(thrown), errorMessage, recordErrors, baseOffset: -1 };

@@ -190,6 +190,10 @@ export class PartitionMachine implements StateMachine {
     return this.positions.isEmpty ? null : this.positions;
   }
 
+  knowsProducer(producerId: number): boolean {
+    return this.producers.has(producerId);
+  }
+
   /** Producers whose sequences are remembered; those of single requests are none. */
   activeProducers(): ActiveProducer[] {
     return [...this.producers.list()];

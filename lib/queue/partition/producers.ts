@@ -58,6 +58,10 @@ export class ProducerTable {
     return this.single.size + this.continuing.size + this.held.size;
   }
 
+  has(producerId: number): boolean {
+    return this.producerOf(producerId) !== undefined;
+  }
+
   /**
    * Judges a batch, stamped `timeMs`, that names a producer: null to accept it, or the batch
    * remembered of which it is a repeat. Throws `producer_fenced`, `out_of_order_sequence`, or

@@ -1,5 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { compactionOf } from "../../../lib/queue/protocol/compaction.ts";
@@ -57,4 +58,28 @@ Deno.test("the first batches of a client that wants no answer, and leaves, obey 
     await eventually("the small messages", () => machine.endOffset >= 2 || null);
     assertEquals(machine.endOffset, 2);
   });
+});
+
+Deno.test("a producer's second batch does not overtake a first one that was refused for a moment", async () => {
+  await KafkaWorld.with(1, (world) =>
+    world.client("b1", async (client) => {
+      const send = async (baseSequence: number) => {
+        const builder = new BatchBuilder();
+        builder.add(null, utf8("v"), Date.now());
+        const batch = builder.finish({ producerId: 2 ** 51 + 7, producerEpoch: 0, baseSequence });
+        const topicData = [{ name: "g", partitionData: [{ index: 0, records: [batch] }] }];
+        const { responses } = await client.ask("Produce", 8, { acks: -1, timeoutMs: 1, topicData });
+        return responses[0].partitionResponses[0].errorCode;
+      };
+      const partition = world.brokers.partition("b1")!;
+      const { requireLeader } = partition;
+      partition.requireLeader = () => {
+        throw new TrilogError("not_leader", "Cannot produce: test");
+      };
+      const { none, notLeaderOrFollower, notEnoughReplicas } = kafkaError;
+      assertEquals(await send(0), notLeaderOrFollower);
+      partition.requireLeader = requireLeader;
+      assertEquals([await send(2), await send(1)], [notEnoughReplicas, notEnoughReplicas]);
+      assertEquals([await send(0), await send(1), await send(2)], [none, none, none]);
+    }));
 });
