@@ -166,7 +166,8 @@ function stampBefore({ machine, replica }: ServedPartition, term: Term, wallMs: 
   const nowMs = replica.stampMs();
   const marks = replica.checkpoints.list()
     .map(({ last, timeMs }) => ({ term: last.term, timeMs }))
-    .filter((mark) => mark.term < term);
+    // The entries that found a group have no stamps.
+    .filter((mark) => mark.term < term && mark.timeMs > 0);
   const last = machine.stampBefore(term) || (marks.at(-1)?.timeMs ?? nowMs);
   return jumpedFrom([...marks, { term, timeMs: nowMs }], wallMs) ?? last;
 }

@@ -99,3 +99,13 @@ Deno.test("nor does a later leader whose clock is as far ahead as that of the on
   retentionAt(() => startMs + 1_000).lookAfter(partition, settings);
   assertEquals(proposed, []);
 });
+
+Deno.test("a checkpoint from before the first stamp is no jump of the clock", () => {
+  const nowMs = LAST_STAMP_MS + HOUR_MS / 2;
+  const { partition, proposed } = partitionOf({ nowMs, term: 3 });
+  const { checkpoints } = partition.replica;
+  const [stamped] = checkpoints.list();
+  checkpoints.list = () => [{ ...stamped, last: { index: 0, term: 0 }, timeMs: 0 }, stamped];
+  retentionAt(() => nowMs).lookAfter(partition, settings);
+  assertEquals(proposed, ["trim"]);
+});
