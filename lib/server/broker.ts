@@ -31,7 +31,9 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
     new KafkaGateway({
       ...options,
       managers: broker.managers,
-      level: () => broker.level,
+      // What is stored here proves a level, also while no manager answers.
+      level: () => Math.max(broker.level, directory.level),
+      levelHeard: broker.levelHeard.promise,
       freeBytes: () => options.disk.freeBytes(),
       managersLog: () => {
         const request = { group: MANAGERS_GROUP, after: 0 };

@@ -6,6 +6,7 @@
 import type { Clock, Timer } from "../../base/clock.ts";
 import { CostlyAnswers } from "../../base/costly_answers.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { deferred } from "../../base/deferred.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
@@ -103,6 +104,8 @@ export class Broker {
   private readonly clock: Clock;
   /** The cluster's, as far as the managers have said. */
   level = FIRST_LEVEL;
+  /** Resolved when they have first said it. */
+  readonly levelHeard = deferred<void>();
   private readonly timers: Timer[] = [];
   private readonly rounds = new UpkeepRounds();
   private stopping = false;
@@ -203,7 +206,10 @@ export class Broker {
       heartbeat: () => this.heartbeat(),
       onRegistered: ({ clusterId }) => directory.becomeMember(clusterId),
       onAssignments: (assignments) => this.take(assignments),
-      onLevel: (level) => this.level = Math.max(this.level, level),
+      onLevel: (level) => {
+        this.level = Math.max(this.level, level);
+        this.levelHeard.resolve();
+      },
       onRefused: (error) => this.fatal(error),
     });
   }

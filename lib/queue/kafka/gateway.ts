@@ -1,7 +1,9 @@
 /** Kafka's protocol on a broker's port: the handler of each request. */
 
 import { utf8 } from "../../base/bytes.ts";
-import { toTrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { HIGHEST_LEVEL } from "../../base/levels.ts";
+import { within } from "../../base/retry.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
 import { LEAST_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
 import { hmac } from "../../consensus/net/keys.ts";
@@ -37,11 +39,14 @@ import { transactionHandlers } from "./transactions.ts";
 
 /** Kafka clients can show the token for clients as this user's password only. */
 const TOKEN_USER = "token";
+/** The first clients wait so long at most for the cluster's level: serving needs no manager. */
+const LEVEL_MS = 3_000;
 
 export class KafkaGateway implements OtherProtocol {
   private readonly dispatcher: Dispatcher;
   private readonly unread = new UnreadAnswers();
   private tokenVerifiers: UserVerifiers | null = null;
+  private levelKnown: Promise<void> | null = null;
   private readonly saltOf: (name: string) => Uint8Array;
 
   constructor(private readonly host: KafkaHost) {
@@ -136,7 +141,16 @@ export class KafkaGateway implements OtherProtocol {
     const { dispatcher, unread } = this;
     const hold = connection.hold.bind(connection);
     const options = { socket, firstBytes, clock, dispatcher, peer, unread, hold };
+    await this.whenLevelIsKnown();
     await new KafkaConnection(options).serve();
+  }
+
+  /** A client asks for the versions once, and would find no transactions on this connection. */
+  private whenLevelIsKnown(): Promise<void> | null {
+    const { clock, level, levelHeard } = this.host;
+    if (levelHeard === undefined || level?.() === HIGHEST_LEVEL) return null;
+    const late = () => new TrilogError("unavailable", "Cannot learn the level: no manager answers");
+    return this.levelKnown ??= within(clock, LEVEL_MS, levelHeard, late).catch(() => {});
   }
 }
 

@@ -19,6 +19,8 @@ export interface KafkaHost {
   readonly makesTopics: boolean;
   /** The cluster's level, as this broker has heard; default: that of this build. */
   readonly level?: () => number;
+  /** Until it resolves, that may be too low. */
+  readonly levelHeard?: Promise<void>;
   /** Where its logs are, and what room is left there; null where that is not known. */
   readonly logDirectory: string;
   freeBytes(): number | null;

@@ -1,6 +1,8 @@
 /** Real brokers with their gateways, under managers that have one topic. */
 
+import { deferred } from "../../../lib/base/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { isValidName } from "../../../lib/base/limits.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -40,6 +42,11 @@ export class KafkaWorld {
   /** What the managers have heard of the leader of every partition. */
   reported: { leader: string | null; leaderTerm: number } = { leader: null, leaderTerm: 0 };
 
+  /** The cluster's level, as far as the gateways have heard. */
+  level = HIGHEST_LEVEL;
+  readonly levelHeard = deferred<void>();
+  onLevelAsked = () => {};
+
   private constructor(readonly brokers: TestBrokers) {}
 
   /** Runs `test` with `count` brokers; partition 0 of topic `g` is on all, led by the first. */
@@ -63,6 +70,8 @@ export class KafkaWorld {
       new KafkaGateway({
         name,
         makesTopics: true,
+        level: () => (this.onLevelAsked(), this.level),
+        levelHeard: this.levelHeard.promise,
         logDirectory: "data",
         freeBytes: () => 1_000,
         managersLog: () => Promise.resolve(null),
