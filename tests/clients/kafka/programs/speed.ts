@@ -49,10 +49,11 @@ export async function compareSpeed(): Promise<{ text: string; isGood: boolean } 
   const rates: number[][] = [[], []];
   for (let round = 0; round < ROUNDS; round += 1) {
     for (const [at, program] of programs.entries()) {
-      rates[at].push(await messagesPerSecond(java, program));
+      const rate = await messagesPerSecond(java, program);
+      console.log(`${at === 0 ? "now" : "released"}: ${rate} messages a second`);
+      rates[at].push(rate);
     }
   }
-  console.log(`messages a second, now and released: ${JSON.stringify(rates)}`);
   const [now, released] = rates.map((all) => all.sort((one, other) => one - other)[ROUNDS >> 1])
     .map((median) => (Math.round(median / 1_000) * 1_000).toLocaleString("en"));
   const isGood = Math.max(...rates[0]) >= Math.min(...rates[1]);

@@ -13,8 +13,9 @@ const SOURCES = join(ROOT, "package/deps/librdkafka");
 const TESTS = join(SOURCES, "tests");
 /** Most of them wait for timeouts. */
 const AT_ONCE = 16;
-/** What the longest allows itself. */
-const LONGEST_MS = 1_500_000;
+const LONGEST_MS = 900_000;
+/** It sends 340,000 messages a few at a time, and waits for each: its parts run as tests of their own. */
+const DIVIDED = "0174";
 
 async function build(): Promise<void> {
   if (await findJavaPrograms() === null) throw new Error("Cannot fetch Kafka's tools: see above");
@@ -34,6 +35,15 @@ function names(): string[] {
   return [...table.matchAll(/_TEST\((\d{4}_\w+),\s*([^,)]*)/g)]
     .filter(([, name, flags]) => !/LOCAL|MANUAL|KNOWN_ISSUE\b/.test(flags) && !/_mock$/.test(name))
     .map(([, name]) => name).reverse();
+}
+
+/** The functions that a test calls in turn; "" for all of them. */
+function partsOf(number: string): string[] {
+  if (number !== DIVIDED) return [""];
+  const { name } = [...Deno.readDirSync(TESTS)]
+    .find(({ name }) => name.startsWith(number) && name.endsWith(".c"))!;
+  const main = Deno.readTextFileSync(join(TESTS, name)).split(`int main_${number}`)[1];
+  return [...new Set(main.match(/do_test_\w+/g))];
 }
 
 /** Some tests call Kafka's scripts. */
@@ -75,9 +85,12 @@ export function librdkafka(part: RegExp): Suite {
         names().filter((test) => part.test(test) && only.test(test)),
         (test) => test.slice(0, 4),
       );
-      return [...tests.keys()].map((number) => async () => {
+      const runs = [...tests.keys()]
+        .flatMap((number) => partsOf(number).map((part) => ({ number, part })));
+      return runs.map(({ number, part }) => async () => {
         const env = {
           TESTS: number,
+          ...part === "" ? {} : { SUBTESTS: part },
           KAFKA_PATH: tools,
           BROKERS: servers,
           TEST_KAFKA_VERSION: "4.4.0",
@@ -86,7 +99,10 @@ export function librdkafka(part: RegExp): Suite {
         };
         const words = [join(TESTS, "test-runner"), "-L", "-p1"];
         const { printed } = await execute(words, { cwd: TESTS, env, longestMs: LONGEST_MS });
-        return tests.get(number)!.map((test) => verdictOf(test, printed));
+        return tests.get(number)!.map((test) => ({
+          ...verdictOf(test, printed),
+          test: part === "" ? test : `${test}.${part}`,
+        }));
       });
     },
   };
