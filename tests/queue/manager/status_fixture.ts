@@ -15,7 +15,7 @@ export function manager(id: string, more: Partial<ManagerStatus> = {}): ManagerS
 export function broker(id: string, more: Partial<BrokerStatus> = {}): BrokerStatus {
   const base = { id, replicaId: `r-${id}`, address: `${id}:9101`, rack: "", alive: true };
   const healthy = { lastHeartbeatMs: 400, commitMs: null, draining: false };
-  return { ...base, ...healthy, led: 1, hosted: 2, held: 2, ...more };
+  return { ...base, ...healthy, led: 1, hosted: 2, held: more.hosted ?? 2, ...more };
 }
 
 export function partition(more: Partial<PartitionStatus> = {}): PartitionStatus {
