@@ -101,8 +101,14 @@ export class DeploymentInjector {
           starve(() => machine.process, fault, (afterMs, end) => this.later(afterMs, end));
         }
         return true;
-      case "move":
       case "drain":
+        // The only vote would go to a second server whose disk is gone.
+        if (this.fired.has("lost_copy") && (this.deployment.metadata?.brokers.size ?? 0) < 3) {
+          return false;
+        }
+        this.operator.wish(fault);
+        return true;
+      case "move":
       case "rebalance":
       case "alter":
       case "grow":
