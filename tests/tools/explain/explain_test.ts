@@ -435,7 +435,9 @@ function servers(count: number, voters: number): Partial<ClusterStatus> {
   const replicas = ids.slice(0, 3).map((id) => `r-${id}`);
   return {
     managers: ids.map((id, at) => manager(id, { role: roleAt(at) })),
-    brokers: ids.map((id, at) => broker(id, { address: `${id}:9001`, hosted: at < 3 ? 1 : 0 })),
+    brokers: ids.map((id, at) =>
+      broker(id, { address: `${id}:9001`, hosted: at < 3 ? 1 : 0, held: at < 3 ? 1 : 0 })
+    ),
     partitions: [partition({ leader: "r-s1", replicas, voters: replicas.slice(0, voters) })],
   };
 }
