@@ -1,20 +1,51 @@
 /**
  * Keeps the memory of a server at rest small. Young objects have twice 8 MiB (`deno_options.txt`), which
  * a busy broker needs. The garbage of heartbeats would fill these in a minute, and so keep all of it
- * resident. Collected early, it stays on the first pages, and V8 gives the others back.
+ * resident. Collected early, it stays on the first pages, and V8 gives the others back. What outlives
+ * that, V8 would let grow by 8 MiB.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";
 import { every } from "../../base/periodic.ts";
 
-/** One collection takes under a millisecond; a busy server makes dozens in this time anyway. */
+export interface Heap {
+  usedBytes(): number;
+  collectYoung(): void;
+  /** Stops the process for a time that grows with the heap. */
+  collectAll(): void;
+}
+
+const MIB = 2 ** 20;
+/** One collection of the young takes under a millisecond; a busy server makes many meanwhile anyway. */
 const COLLECT_EVERY_MS = 2_000;
+/** A server is at rest when so many collections in a row have each found less garbage than this. */
+const REST = { collections: 30, bytes: 4 * MIB };
+/** All is collected for so much growth; never in a larger heap, where the pause could cost a leadership. */
+const WHOLE = { growthBytes: 1.5 * MIB, mostBytes: 32 * MIB };
 
-/** There only under `--expose-gc`: a run from the sources has V8's small default, and needs none. */
-type Collect = (options: { readonly type: "minor" }) => void;
+export function keepHeapSmall(clock: Pick<Clock, "after" | "sharedDelay">, heap: Heap): Timer {
+  let quiet = 0;
+  let leastBytes = Infinity;
+  return every(clock, COLLECT_EVERY_MS, () => {
+    const beforeBytes = heap.usedBytes();
+    heap.collectYoung();
+    const usedBytes = heap.usedBytes();
+    quiet = beforeBytes - usedBytes < REST.bytes ? quiet + 1 : 0;
+    leastBytes = Math.min(leastBytes, usedBytes);
+    const isDue = usedBytes - leastBytes > WHOLE.growthBytes && usedBytes < WHOLE.mostBytes;
+    if (quiet < REST.collections || !isDue) return;
+    heap.collectAll();
+    quiet = 0;
+    leastBytes = heap.usedBytes();
+  });
+}
 
-export function collectYoungGarbage(clock: Clock): Timer | null {
-  const { gc: collect } = globalThis as { gc?: Collect };
-  if (collect === undefined) return null;
-  return every(clock, COLLECT_EVERY_MS, () => collect({ type: "minor" }));
+/** Null without `--expose-gc`: a run from the sources has V8's small default for young objects. */
+export function denoHeap(): Heap | null {
+  const { gc } = globalThis as { gc?: (options: object) => void };
+  return gc === undefined ? null : {
+    usedBytes: () => Deno.memoryUsage().heapUsed,
+    collectYoung: () => gc({ type: "minor" }),
+    collectAll: () => gc({ type: "major", execution: "sync", flavor: "last-resort" }),
+  };
 }

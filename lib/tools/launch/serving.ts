@@ -2,7 +2,7 @@
 
 import { unlessAborted } from "../../base/abort.ts";
 import { systemClock } from "../../base/system_clock.ts";
-import { collectYoungGarbage } from "../cli/deno_heap.ts";
+import { denoHeap, keepHeapSmall } from "../cli/deno_heap.ts";
 import { exitStatus } from "../cli/program.ts";
 import { printError, type Terminal } from "../cli/terminal.ts";
 
@@ -26,7 +26,8 @@ export async function serve(
   const server = await start(onFatal);
   printError(terminal, `listening on ${server.address}`);
   const ended = server.terminal === undefined ? failed : Promise.race([failed, server.terminal()]);
-  const collecting = collectYoungGarbage(systemClock);
+  const heap = denoHeap();
+  const collecting = heap && keepHeapSmall(systemClock, heap);
   const status = await unlessAborted(ended, signal).finally(() => collecting?.cancel());
   await server.stop();
   return status ?? exitStatus.done;
