@@ -11,8 +11,6 @@ const VERSION = "2.16.0";
 const ROOT = join(PLACE, `librdkafka-${VERSION}`);
 const SOURCES = join(ROOT, "package/deps/librdkafka");
 const TESTS = join(SOURCES, "tests");
-/** Most of them wait for timeouts. */
-const AT_ONCE = 16;
 const LONGEST_MS = 900_000;
 /** It sends 340,000 messages a few at a time, and waits for each: its parts run as tests of their own. */
 const DIVIDED = "0174";
@@ -65,14 +63,14 @@ function verdictOf(test: string, printed: string): Verdict {
 }
 
 /** `part`: matches the names of its tests. */
-export function librdkafka(part: RegExp): Suite {
+export function librdkafka(part: RegExp, atOnce: number): Suite {
   return {
     version: VERSION,
     needs: Object.fromEntries(
       ["npm", "make", "g++", "javac", "mvn"].map((name) => [name, ["--version"]]),
     ),
     build,
-    atOnce: AT_ONCE,
+    atOnce,
     async prepare(harness, only) {
       const cluster = new QueueCluster(harness, { managers: 1 });
       await cluster.ready();

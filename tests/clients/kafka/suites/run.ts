@@ -17,8 +17,9 @@ import { PLACE, type Run, type Suite, type Verdict } from "./suite.ts";
 export const suites = {
   "franz-go": franzGo,
   "kafka-go": kafkaGo,
-  "librdkafka": librdkafka(/^(?!.*share_consumer)/),
-  "librdkafka-share": librdkafka(/share_consumer/),
+  // Most of them wait for timeouts.
+  "librdkafka": librdkafka(/^(?!.*share_consumer)/, 16),
+  "librdkafka-share": librdkafka(/share_consumer/, 4),
 } as const satisfies Record<string, Suite>;
 export type SuiteName = keyof typeof suites;
 
