@@ -4,6 +4,7 @@ import { textOf } from "../../../base/bytes.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { BatchRecord } from "../../../queue/batch/batch_reader.ts";
 import type { WorkTable } from "../../../queue/groups/work_table.ts";
+import { raftGroup } from "../../../queue/broker/hosting_notes.ts";
 import { homeOf } from "../../../queue/client/homes.ts";
 import { HOMES_TOPIC } from "../../../queue/protocol/mod.ts";
 import { type ClientProcess, readAll } from "./clients.ts";
@@ -32,6 +33,7 @@ export class SimulatedWork {
       shortestMs,
       plan?.retries ?? 0,
       () => reference.wasRecovered(HOMES_TOPIC, HOME),
+      () => this.termOfHome(),
     );
     this.seats = Array.from(
       { length: plan?.workers ?? 0 },
@@ -103,6 +105,11 @@ export class SimulatedWork {
       mayLackLetters: this.reference.wasAnyRecovered(DEAD_LETTERS.name),
     };
     this.judge.audit(judged, this.plan.ordered);
+  }
+
+  private termOfHome(): number | null {
+    const home = this.deployment.metadata?.topics.get(HOMES_TOPIC)?.partitions[HOME];
+    return (home && this.deployment.leader(raftGroup(home))?.replica.raft.term) ?? null;
   }
 
   private table(groupId: string): WorkTable | null {

@@ -18,6 +18,8 @@ import { BrokenInvariant } from "../oracle.ts";
 export interface Call {
   readonly request: Pick<WorkRequest, "worker" | "results" | "room" | "held">;
   readonly sentMs: number;
+  /** Of the home's leader at that time; null: there was none. */
+  readonly term: number | null;
 }
 
 interface Delivery {
@@ -31,6 +33,8 @@ interface Delivery {
   saidMs: number;
   /** The leader had that word while the worker had its lease. */
   wasInTime: boolean;
+  /** The last call that brought it, or said that the worker has it. */
+  namedBy: Call;
   /** The worker was silent for so long that another one may have the job. */
   mayBeElsewhere: boolean;
 }
@@ -85,6 +89,7 @@ export class WorkJudge {
     private readonly leaseMs: number,
     private readonly retries: number,
     private readonly homeWasLost: () => boolean,
+    readonly termOfHome: () => number | null,
   ) {}
 
   sent(call: Call): void {
@@ -104,7 +109,7 @@ export class WorkJudge {
     for (const result of results) {
       const delivery = this.deliveryOf(worker, result);
       if (delivery === undefined) continue;
-      delivery.wasInTime ||= !delivery.mayBeElsewhere && nowMs < this.leaseOf(worker);
+      delivery.wasInTime ||= !delivery.mayBeElsewhere && nowMs < this.leaseOfJob(delivery);
       const work = this.work.get(placeOf(delivery.job))!;
       if (result.outcome === "done") work.keptMs = Math.min(work.keptMs, nowMs);
     }
@@ -116,13 +121,16 @@ export class WorkJudge {
     for (const one of lost) confirmed.delete(keyOf(worker, one));
     for (const key of confirmed) {
       const delivery = this.deliveries.get(key);
-      if (delivery !== undefined) delivery.mayBeElsewhere = false;
+      if (delivery === undefined) continue;
+      delivery.mayBeElsewhere = false;
+      delivery.namedBy = call;
     }
     this.leases.set(worker, Math.max(this.leaseOf(worker), sentMs + this.leaseMs));
     for (const job of jobs) this.deliver(job, call, nowMs);
   }
 
-  private deliver(job: WorkJob, { request: { worker }, sentMs }: Call, nowMs: number): void {
+  private deliver(job: WorkJob, call: Call, nowMs: number): void {
+    const { request: { worker }, sentMs } = call;
     const place = placeOf(job);
     const work = this.work.get(place) ?? { deliveries: [], keptMs: Infinity };
     this.work.set(place, work);
@@ -137,8 +145,8 @@ export class WorkJudge {
       const other = work.deliveries.find((one) => {
         if (one.worker === worker || one.outcome !== null || one.mayBeElsewhere) return false;
         // An answer that was long on its way may bring what others have by now.
-        const first = one.job.delivery < job.delivery ? one.worker : worker;
-        return nowMs < this.leaseOf(first);
+        const isFirst = one.job.delivery < job.delivery;
+        return nowMs < (isFirst ? this.leaseOfJob(one) : this.leaseOf(worker));
       });
       demand(other === undefined, `${place} is with ${other?.worker} and with ${worker}`);
       demand(work.keptMs >= sentMs, `${place} was done, and is handed out to ${worker}`);
@@ -151,6 +159,7 @@ export class WorkJudge {
       outcome: null,
       saidMs: Infinity,
       wasInTime: false,
+      namedBy: call,
       mayBeElsewhere: false,
     };
     work.deliveries.push(delivery);
@@ -160,6 +169,12 @@ export class WorkJudge {
 
   private leaseOf(worker: string): number {
     return this.leases.get(worker) ?? -Infinity;
+  }
+
+  /** A new leader knows whose a job is only when the worker has named it: other calls renew nothing. */
+  private leaseOfJob({ worker, namedBy: { term, sentMs } }: Delivery): number {
+    const isKnown = term !== null && term === this.termOfHome();
+    return isKnown ? this.leaseOf(worker) : sentMs + this.leaseMs;
   }
 
   private deliveryOf(worker: string, result: WorkResult): Delivery | undefined {

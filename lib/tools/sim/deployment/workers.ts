@@ -104,7 +104,8 @@ export class WorkerSeat {
     const askLeader: Client["askLeader"] = async (route, method, request, deadlineMs) => {
       const ask = () => client.askLeader(route, method, request, deadlineMs);
       if (method.name !== workMethod.name) return await ask();
-      const call = { request: request as unknown as WorkRequest, sentMs: scheduler.nowMs };
+      const term = this.judge.termOfHome();
+      const call = { request: request as unknown as WorkRequest, sentMs: scheduler.nowMs, term };
       this.judge.sent(call);
       const answer = await ask();
       try {

@@ -10,7 +10,8 @@ const RETRIES = 2;
 
 /** A partition whose jobs workers get and finish at certain times. */
 class Story {
-  readonly judge = new WorkJudge(LEASE_MS, RETRIES, () => false);
+  term = 1;
+  readonly judge: WorkJudge = new WorkJudge(LEASE_MS, RETRIES, () => false, () => this.term);
   letters: Letter[] | null = null;
 
   job(offset: number, delivery: number, more: Partial<WorkJob> = {}): WorkJob {
@@ -20,14 +21,22 @@ class Story {
   }
 
   takes(worker: string, atMs: number, ...jobs: WorkJob[]): void {
-    const call = { request: { worker, results: [], room: 9, held: null }, sentMs: atMs - 1 };
+    const call = {
+      request: { worker, results: [], room: 9, held: null },
+      sentMs: atMs - 1,
+      term: this.term,
+    };
     this.judge.sent(call);
     this.judge.answered(call, { jobs, leaseMs: LEASE_MS, lost: [] }, atMs);
   }
 
   says(worker: string, atMs: number, job: WorkJob, outcome: Outcome): void {
     const results = [{ ...job, outcome, pauseMs: null }];
-    const call = { request: { worker, results, room: 0, held: null }, sentMs: atMs - 1 };
+    const call = {
+      request: { worker, results, room: 0, held: null },
+      sentMs: atMs - 1,
+      term: this.term,
+    };
     this.judge.sent(call);
     this.judge.answered(call, { jobs: [], leaseMs: LEASE_MS, lost: [] }, atMs);
   }
@@ -112,4 +121,15 @@ Deno.test("a dead job has one dead letter, with its value and its tries", () => 
   breaks("a dead letter with w", (story) => run(story, [{ ...letter, value: "w" }]));
   breaks("a dead letter after 1 tries", (story) => run(story, [{ ...letter, tries: 1 }]));
   breaks("is dead, and nobody gave it up", (story) => run(story, [letter], 1));
+});
+
+Deno.test("a call that names no job renews it with the leader that gave it, and with no other", () => {
+  const run = (story: Story, term: number) => {
+    story.takes("a", 10, story.job(0, 1));
+    story.term = term;
+    story.takes("a", 500);
+    story.takes("b", 200 + LEASE_MS, story.job(0, 2, { attempt: 2 }));
+  };
+  run(new Story(), 2);
+  breaks("is with a and with b", (story) => run(story, 1));
 });
