@@ -5,15 +5,15 @@ import { assertAllThere, Feed } from "./feed.ts";
 import { eventually, type Harness, withHarness } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
-const QUICK = ["--heartbeat-interval", "200ms", "--time-to-dead", "1500ms"];
-
 async function started(
   harness: Harness,
   brokers: number,
   partitions: number,
   flags: readonly string[] = [],
+  timeToDead = "1500ms",
 ): Promise<QueueCluster> {
-  const cluster = new QueueCluster(harness, { brokers, managerFlags: [...QUICK, ...flags] });
+  const managerFlags = ["--heartbeat-interval", "200ms", "--time-to-dead", timeToDead, ...flags];
+  const cluster = new QueueCluster(harness, { brokers, managerFlags });
   await cluster.ready();
   await cluster.createTopic("t", partitions);
   await cluster.allOk();
@@ -133,7 +133,8 @@ Deno.test("a broker is drained under load, interrupted and repeated, and then re
 
 Deno.test("a drain ends when another command cancels it, a move says for which dead broker it waits", async () => {
   await withHarness(async (harness) => {
-    const cluster = await started(harness, 3, 2, ["--rebalance", "off"]);
+    // The drain must begin while the stopped broker still counts as alive.
+    const cluster = await started(harness, 3, 2, ["--rebalance", "off"], "12s");
     cluster.addBroker("b4");
     await cluster.ready();
     const [, , , joined] = cluster.brokers;

@@ -25,7 +25,10 @@ Deno.test("one server has topics at once, for every kind of client at one addres
     await kafka.read(answer);
     kafka.close();
     assertEquals(answer[7], 7, "the number of the request comes back");
-    assertStringIncludes(await cluster.done(["cluster", "status"]), "HEALTHY");
+    // It is busy for the moment in which it makes the homes of groups.
+    await eventually("a healthy server", async () => {
+      return (await cluster.done(["cluster", "status"])).startsWith("HEALTHY") || null;
+    });
     await first.kill();
     const again = await servers.started(1);
     assertEquals(await cluster.done(["consume", "t"]), "kept\n");

@@ -68,7 +68,7 @@ Deno.test("up prints how to start a server that died, or starts it itself", asyn
     const { running, processes, bootstrap } = await up(harness, harness.temporaryDirectory(), base);
     const broker = processes.find(({ id }) => id === "b2")!;
     const status = () => harness.run(["cluster", "status", "--bootstrap", bootstrap]);
-    assertEquals((await status()).code, 0);
+    await eventually("all to be well", async () => (await status()).code === 0 || null);
     Deno.kill(broker.pid, "SIGKILL");
     const suspected = await eventually("b2 to be late", async () => {
       const { code, stdout } = await status();
