@@ -46,6 +46,6 @@ export function denoHeap(): Heap | null {
   return gc === undefined ? null : {
     usedBytes: () => Deno.memoryUsage().heapUsed,
     collectYoung: () => gc({ type: "minor" }),
-    collectAll: () => gc({ type: "major", execution: "sync", flavor: "last-resort" }),
+    collectAll: () => gc({ type: "major" }),
   };
 }
