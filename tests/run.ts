@@ -19,7 +19,8 @@ import { join, relative, toFileUrl } from "@std/path";
 
 const ROOT = join(import.meta.dirname!, "..");
 const GROUP_COUNT = 6;
-const CORES = navigator.hardwareConcurrency;
+/** No more count: tests have ten ranges of ports, and one test runs others. */
+const CORES = Math.min(navigator.hardwareConcurrency, 4);
 
 /** Folders and files that take seconds, the longest first, so that no core is idle at the end. */
 const SLOW = [

@@ -42,12 +42,17 @@ export function portBlock(): number {
 function takeRange(): number {
   const directory = join(Deno.env.get("TMPDIR") ?? "/tmp", "trilog-test-ports");
   Deno.mkdirSync(directory, { recursive: true });
+  const open = (range: number) =>
+    Deno.openSync(join(directory, String(range)), { create: true, write: true });
   for (let range = 0; range < RANGES; range += 1) {
-    const file = Deno.openSync(join(directory, String(range)), { create: true, write: true });
+    const file = open(range);
     if (file.tryLockSync(true)) return FIRST_PORT + range * RANGE_PORTS;
     file.close();
   }
-  throw new Error("every range of ports is taken by other tests");
+  // A machine with many cores runs more test files at a time than there are ranges.
+  const range = Deno.pid % RANGES;
+  open(range).lockSync(true);
+  return FIRST_PORT + range * RANGE_PORTS;
 }
 
 export function isFree(port: number): boolean {
