@@ -18,7 +18,9 @@ import { processorMicros } from "./processor_time.ts";
 
 const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
 const TOPIC_PARTITIONS = 1_000;
-const IDLE_MS = 20_000;
+/** After a load V8 compacts its heap once or twice, which is no cost of being idle. */
+const REST_MS = 60_000;
+const IDLE_MS = 30_000;
 const LOOK_MS = 500;
 const LONGEST_MS = 600_000;
 const ANSWER_MS = 60_000;
@@ -128,7 +130,7 @@ async function measure(
     const old = await watcher.terms(before);
     note("elections in the partitions before", sum(old) - sum(created.terms));
 
-    await sleep(IDLE_MS);
+    await sleep(REST_MS);
     note("a broker while nothing happens", await idleShare(cluster));
 
     const { terms } = await watcher.allLed(groups, nowMs());
@@ -142,13 +144,14 @@ async function measure(
       "processor time of all servers",
       `${(spentSeconds(cluster.servers) - spent).toFixed(0)} s`,
     );
-    await sleep(IDLE_MS);
+    await sleep(REST_MS);
+    const idle = await idleShare(cluster);
     const settled = await watcher.allLed(groups, nowMs());
     note(
       "elections for each partition",
       ((sum(settled.terms) - sum(terms)) / groups.length).toFixed(3),
     );
-    note("a broker while nothing happens after that", await idleShare(cluster));
+    note("a broker while nothing happens after that", idle);
   });
 }
 
