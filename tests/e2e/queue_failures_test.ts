@@ -71,6 +71,8 @@ Deno.test("clients wait for brokers that are all away, say so, and go on when th
     const feed = new Feed(cluster, "t");
     const reader = cluster.start("consume", "t", "--follow", "--from", "latest");
     await feed.progress(100);
+    // One that has yet to find its first offset gives up after some seconds.
+    await reader.line("stdout", /./);
     await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
     const { place } = await reader.line("stderr", /^waiting: no broker of t\/0 answers/);
     assertEquals(place, 0);
