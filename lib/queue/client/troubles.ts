@@ -6,6 +6,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { Failures } from "../../base/failures.ts";
+import { HOMES_TOPIC } from "../protocol/work.ts";
 
 interface Trouble {
   /** `TOPIC/PARTITION`, for people. */
@@ -43,14 +44,18 @@ export class Troubles {
     this.byGroup.delete(groupId);
   }
 
-  /** The cause for which some partition cannot be used just now; null where there is none. */
+  /**
+   * The cause for which some partition cannot be used just now; null where there is none. Users know
+   * their own topics, so a home of groups is named only where nothing else has failed.
+   */
   get current(): string | null {
     this.forgetDeleted();
-    for (const trouble of this.byGroup.values()) {
-      const state = stateOf(trouble);
-      return state.includes(trouble.label) ? state : `${trouble.label}: ${state}`;
-    }
-    return null;
+    const troubles = [...this.byGroup.values()];
+    const trouble = troubles.find(({ label }) => !label.startsWith(`${HOMES_TOPIC}/`)) ??
+      troubles[0];
+    if (trouble === undefined) return null;
+    const state = stateOf(trouble);
+    return state.includes(trouble.label) ? state : `${trouble.label}: ${state}`;
   }
 
   private forgetDeleted(): void {

@@ -58,3 +58,12 @@ Deno.test("the troubles of a topic that was deleted go with it", () => {
   existing.delete("p/1/0");
   assertEquals(troubles.current, null);
 });
+
+Deno.test("a user's partition is named before a home of groups, whichever failed first", () => {
+  const troubles = new Troubles(() => true);
+  const silence = "answers: b2 (b2:1) (connection refused)";
+  troubles.note("p/9/13", "trilog.internal.groups/13", b(2), refused);
+  assertEquals(troubles.current, `no broker of trilog.internal.groups/13 ${silence}`);
+  troubles.note("p/1/0", "logs/0", b(2), refused);
+  assertEquals(troubles.current, `no broker of logs/0 ${silence}`);
+});
