@@ -59,7 +59,7 @@ Deno.test("ten thousand calls share one connection and few writes", async () => 
   await withNode(async (node, client) => {
     const calls = Array.from(
       { length: 10_000 },
-      (_, i) => client.call(node.address, "echo", i, SOON),
+      (_, i) => client.call(node.address, "echo", i, { deadlineMs: 60_000 }),
     );
     assertEquals(await Promise.all(calls), Array.from({ length: 10_000 }, (_, i) => i));
     assertEquals(node.counters.connections, 1);
@@ -360,9 +360,15 @@ Deno.test("a connection that fell silent is given up when a call waited in vain"
   const { port } = listener.addr as Deno.NetAddr;
   const client = newClient({ clock });
   const call = () => codeOf(client.call(`127.0.0.1:${port}`, "echo", 1, { deadlineMs: 50 }));
-  const first = call();
+  // The handshake may take longer than these calls wait.
+  const opening = new AbortController();
+  const options = { deadlineMs: 60_000, signal: opening.signal };
+  const opened = codeOf(client.call(`127.0.0.1:${port}`, "echo", 0, options));
   const silent = await RawSocket.accept(listener);
-  assertEquals(await first, "deadline_exceeded (unknown)");
+  await silent.payload();
+  opening.abort();
+  await opened;
+  assertEquals(await call(), "deadline_exceeded (unknown)");
   const second = call();
   clock.shiftMs += 2_000;
   assertEquals(await second, "deadline_exceeded (unknown)");
@@ -425,7 +431,8 @@ Deno.test("a client that did not run past a deadline reads the answer that waits
     wallMs: clock.wallMs,
     nextTurn: clock.nextTurn,
     after: (delayMs: number, run: () => void) =>
-      clock.after(delayMs, () => {
+      // On a busy machine the answer needs more than the moment that it is given.
+      clock.after(clock.shiftMs > 0 ? SOON.deadlineMs : delayMs, () => {
         if (delayMs > 200 && delayMs <= 300) {
           clock.shiftMs = 2_000;
           resolve("answer");

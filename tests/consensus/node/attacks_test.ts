@@ -19,8 +19,7 @@ const TOKEN = "the secret of this cluster";
 
 Deno.test("attack: a process at a dead node's port ends the other nodes", async () => {
   await Nodes.with(3, async (nodes) => {
-    for (const { name } of nodes.peers) nodes.start(name);
-    await nodes.put("k1", "a");
+    await nodes.found();
     await nodes.kill("k3");
     const [hostname, port] = nodes.peers[2].address.split(":");
     const listener = Deno.listen({ hostname, port: Number(port) });
@@ -51,8 +50,7 @@ Deno.test("attack: a process at a dead node's port ends the other nodes", async 
 
 Deno.test("attack: another process takes a node's identity with a later start", async () => {
   await Nodes.with(3, async (nodes) => {
-    for (const { name } of nodes.peers) nodes.start(name);
-    await nodes.put("k1", "a");
+    await nodes.found();
     const { directory } = nodes.running.get("k3")!.process;
     const identity = {
       clusterId: directory.cluster,

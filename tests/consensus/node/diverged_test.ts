@@ -5,9 +5,7 @@ import { Nodes } from "./nodes.ts";
 
 Deno.test("a node whose state has diverged says what to do, and a start is enough", async () => {
   await Nodes.with(3, async (nodes) => {
-    for (const { name } of nodes.peers) nodes.start(name);
-    await nodes.put("k1", "a");
-    await nodes.until("k3 has it", () => nodes.applied("k3") === 1);
+    await nodes.found();
     nodes.running.get("k3")!.machine.checksum = () => 1;
     await nodes.put("k1", "b");
     await nodes.until("k3 ends", () => nodes.fatals.length > 0);

@@ -1,6 +1,7 @@
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { eventually } from "../../queue/broker/cluster.ts";
 import { Register } from "../multiraft/cluster.ts";
 import { Nodes } from "./nodes.ts";
 
@@ -18,8 +19,7 @@ async function upgrade(nodes: Nodes, name: string): Promise<void> {
 
 Deno.test("a new cluster has the highest level at once", async () => {
   await Nodes.with(3, async (nodes) => {
-    for (const name of NAMES) nodes.start(name);
-    await nodes.put("k1", "a");
+    await nodes.found();
     for (const { replica, process } of nodes.running.values()) {
       await nodes.until("it has the level", () => replica!.level === HIGHEST_LEVEL);
       assertEquals(process.directory.level, HIGHEST_LEVEL);
@@ -45,19 +45,25 @@ Deno.test("a node that joins later applies each entry at the level that the othe
 
 Deno.test("the level waits for the last member, names it, and rises by itself", async () => {
   await Nodes.with(3, async (nodes) => {
-    for (const name of NAMES) nodes.start(name, undefined, old);
-    await nodes.put("k1", "a");
+    await nodes.found(old);
     await upgrade(nodes, "k1");
     await upgrade(nodes, "k2");
     const { levels, replica } = nodes.running.get("k1")!;
-    const refusal = await assertRejects(() => levels.answer(raise), TrilogError);
+    // Until k2 is connected again and a leader is known, there are other reasons.
+    const refusal = await eventually("a refusal for good", async () => {
+      const refusal = await assertRejects(() => levels.answer(raise), TrilogError);
+      return refusal.retryable ? null : refusal;
+    });
     assertMatch(refusal.message, /Cannot raise the level to \d: k3 takes part up to level 1 only/);
     assertEquals(replica!.level, 1);
     assertEquals(nodes.running.get("k1")!.process.directory.level, 1, "the way back is open");
     await upgrade(nodes, "k3");
     await nodes.until("the level rises", () => replica!.level === HIGHEST_LEVEL);
     await nodes.put("k3", "b");
-    assertEquals((await levels.answer({ ...raise, raise: false })).next, null);
+    assertEquals(
+      (await eventually("the level", () => levels.answer({ ...raise, raise: false }))).next,
+      null,
+    );
     // From now on the old build is refused: by its directory, and by its peers.
     await nodes.kill("k3");
     const { message } = assertThrows(() => nodes.start("k3", undefined, old), TrilogError);

@@ -15,8 +15,7 @@ import { Nodes } from "./nodes.ts";
 
 Deno.test("a node whose groups are gone returns blank under a new identity, and is rebuilt", async () => {
   await Nodes.with(3, async (nodes) => {
-    for (const { name } of nodes.peers) nodes.start(name);
-    await nodes.put("k1", "a");
+    await nodes.found();
     await nodes.put("k2", "b");
     const { replicaId } = readIdentity(nodes.disk("k3"))!;
     await nodes.kill("k3");
@@ -37,8 +36,7 @@ Deno.test("a node whose groups are gone returns blank under a new identity, and 
 Deno.test("nodes that have all set their groups aside found no empty cluster", async () => {
   await Nodes.with(3, async (nodes) => {
     const names = nodes.peers.map(({ name }) => name);
-    for (const name of names) nodes.start(name);
-    await nodes.put("k1", "a");
+    await nodes.found();
     for (const name of names) await nodes.kill(name);
     for (const name of names) {
       Deno.removeSync(join(nodes.directory(name), GROUPS_DIRECTORY), { recursive: true });
@@ -85,9 +83,8 @@ Deno.test("a node whose rotted log cannot be set aside ends all the same", async
 
 Deno.test("the only voter keeps its rotted log, although --peers names other nodes", async () => {
   await Nodes.with(3, async (nodes) => {
-    for (const { name } of nodes.peers) nodes.start(name);
-    await nodes.put("k1", "a");
-    const leader = [...nodes.running.values()].find(({ replica }) => replica!.isLeader)!;
+    await nodes.found();
+    const leader = nodes.running.get(await nodes.leader())!;
     const replica = leader.replica!;
     const { name, replicaId } = leader.status();
     const voters = [replicaId];
@@ -106,9 +103,7 @@ Deno.test("the only voter keeps its rotted log, although --peers names other nod
 
 Deno.test("a node that is given another node's groups sets them aside", async () => {
   await Nodes.with(3, async (nodes) => {
-    for (const { name } of nodes.peers) nodes.start(name);
-    await nodes.put("k1", "a");
-    await nodes.until("k2 has it", () => nodes.applied("k2") === 1);
+    await nodes.found();
     await nodes.kill("k2");
     await nodes.kill("k3");
     const groups = (name: string) => join(nodes.directory(name), GROUPS_DIRECTORY);
@@ -124,9 +119,8 @@ Deno.test("a node that is given another node's groups sets them aside", async ()
 Deno.test("a member that returns at another address while there is no leader helps to elect one", async () => {
   await Nodes.with(3, async (nodes) => {
     const names = nodes.peers.map(({ name }) => name);
-    for (const name of names) nodes.start(name);
-    await nodes.put("k1", "a");
-    const leader = names.find((name) => nodes.role(name) === "leader")!;
+    await nodes.found();
+    const leader = await nodes.leader();
     const [present, moved] = names.filter((name) => name !== leader);
     // What only one follower has keeps the other from being elected: the first must reach it.
     await nodes.kill(moved);
@@ -145,9 +139,7 @@ Deno.test("a member that returns at another address while there is no leader hel
 
 Deno.test("a member that waits for a leader keeps its connection to a peer that has two addresses", async () => {
   await Nodes.with(5, async (nodes) => {
-    for (const { name } of nodes.peers) nodes.start(name);
-    await nodes.put("k1", "a");
-    await nodes.until("k2 has it", () => nodes.applied("k2") === 1);
+    await nodes.found();
     for (const name of ["k2", "k3", "k4", "k5"]) await nodes.kill(name);
     let dials = 0;
     const connect = (address: string, signal?: AbortSignal) => {

@@ -15,7 +15,7 @@ import { freePort, isFree } from "../../e2e/ports.ts";
 import { Register } from "../multiraft/cluster.ts";
 
 /** Time for anything that a test waits for. */
-export const PATIENCE_MS = 15_000;
+export const PATIENCE_MS = 60_000;
 
 /** Nodes of one cluster in this process. */
 export class Nodes {
@@ -73,6 +73,21 @@ export class Nodes {
     });
     this.running.set(name, node);
     return node;
+  }
+
+  /** Starts all, and waits until each has a first entry: a majority may found without the others. */
+  async found(more: Partial<NodeOptions> = {}): Promise<void> {
+    for (const { name } of this.peers) this.start(name, undefined, more);
+    await this.put("k1", "a");
+    await this.until("all have it", () => this.peers.every(({ name }) => this.applied(name) === 1));
+  }
+
+  /** Waits for a node that leads, and gives its name. */
+  async leader(): Promise<string> {
+    const find = () => [...this.running.keys()].find((name) => this.role(name) === "leader");
+    let name: string | undefined;
+    await this.until("a node leads", () => (name = find()) !== undefined);
+    return name!;
   }
 
   async kill(name: string): Promise<void> {

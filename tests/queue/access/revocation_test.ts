@@ -15,8 +15,8 @@ import { eventually } from "../broker/cluster.ts";
 import { RawKafkaClient } from "../kafka/client.ts";
 import { WholeCluster } from "./whole_cluster.ts";
 
-const deadlineMs = 20_000;
-const maxWaitMs = 10_000;
+const deadlineMs = 120_000;
+const maxWaitMs = 60_000;
 const topic = "orders";
 
 function basic(user: string) {

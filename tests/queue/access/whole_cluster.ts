@@ -31,7 +31,7 @@ import { freePort } from "../../e2e/ports.ts";
 import { eventually } from "../broker/cluster.ts";
 
 const TOKEN = "the secret of this cluster";
-const DEADLINE_MS = 10_000;
+const DEADLINE_MS = 60_000;
 
 export const newSalt = () => crypto.getRandomValues(new Uint8Array(16));
 
@@ -57,12 +57,13 @@ export class WholeCluster {
       random: new Prng(name.charCodeAt(1)),
       logger: silentLogger,
       heartbeatMs: 40,
-      electionTimeoutMs: 200,
+      // No server fails here, and tests go on with the leader that they have found.
+      electionTimeoutMs: 3_000,
       newIdentity: randomIdentity,
       onFatal: () => {},
     });
     const settings = {
-      liveness: { intervalMs: 100, timeToDeadMs: 10_000, takeoverMs: 60_000 },
+      liveness: { intervalMs: 100, timeToDeadMs: 60_000, takeoverMs: 60_000 },
       upkeep: { replaceAfterMs: 600_000, rebalancing: "off" },
       groupRetentionMs: 0,
       maxPartitions: 100,

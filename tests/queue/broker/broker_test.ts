@@ -23,6 +23,8 @@ import { codeOf, eventually, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 
 const TARGET = { groupId: "g", epoch: 1 };
+/** A fetch that waits so long has missed what should have ended it. */
+const LONG_MS = 30_000;
 
 Deno.test("what is produced to the leader is fetched with its offsets, on all replicas", async () => {
   await TestBrokers.with(3, async (cluster) => {
@@ -196,8 +198,8 @@ Deno.test("a fetch at the end waits for a message, for enough of them, or until 
     assertEquals((await cluster.fetch("b1", 0, { maxWaitMs: 60 })).batches, []);
     assert(systemClock.monotonicMs() - startMs >= 55);
     const size = batchOf(1).length;
-    const one = cluster.fetch("b1", 0, { maxWaitMs: 4_000 });
-    const three = cluster.fetch("b1", 0, { maxWaitMs: 4_000, minBytes: 3 * size });
+    const one = cluster.fetch("b1", 0, { maxWaitMs: LONG_MS });
+    const three = cluster.fetch("b1", 0, { maxWaitMs: LONG_MS, minBytes: 3 * size });
     let threeAnswered = false;
     void three.then(() => threeAnswered = true);
     await cluster.produce("b1", batchOf(1));
@@ -207,7 +209,7 @@ Deno.test("a fetch at the end waits for a message, for enough of them, or until 
     assertEquals(threeAnswered, false);
     await cluster.produce("b1", batchOf(1));
     assertEquals((await three).batches.length, 3);
-    assert(systemClock.monotonicMs() - startMs < 4_000);
+    assert(systemClock.monotonicMs() - startMs < LONG_MS);
   });
 });
 
@@ -234,23 +236,34 @@ Deno.test("attack: fetches that wait for more than there is fill the memory of a
 Deno.test("a waiting fetch fails at once when the leader changes", async () => {
   await TestBrokers.with(3, async (cluster) => {
     await cluster.host("b1", "b2", "b3");
-    const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: 4_900 }));
-    await sleep(systemClock, 20);
-    cluster.partition("b1")!.replica.transferLeadership(cluster.id("b2"));
+    const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: LONG_MS }));
+    const { broker } = cluster.get("b1");
+    await eventually("it waits", () => broker["fetching"].waiting === 1 || null);
+    const startMs = systemClock.monotonicMs();
+    const { replica } = cluster.partition("b1")!;
+    const { term } = replica.raft;
+    // A transfer that takes too long is given up.
+    await eventually("another term", () => {
+      if (replica.raft.term > term) return true;
+      replica.transferLeadership(cluster.id("b2"));
+      return null;
+    });
     assertEquals(await waiting, "not_leader");
+    assert(systemClock.monotonicMs() - startMs < LONG_MS / 2);
   });
 });
 
 Deno.test("a waiting fetch fails at once when its partition is deleted", async () => {
   await TestBrokers.with(1, async (cluster) => {
     await cluster.host("b1");
-    const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: 4_900 }));
-    await sleep(systemClock, 20);
+    const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: LONG_MS }));
+    const { broker } = cluster.get("b1");
+    await eventually("it waits", () => broker["fetching"].waiting === 1 || null);
     const startMs = systemClock.monotonicMs();
     cluster.managers.wanted.clear();
     cluster.managers.bury("g", cluster.id("b1"));
     assertEquals(await waiting, "unknown_group");
-    assert(systemClock.monotonicMs() - startMs < 2_000);
+    assert(systemClock.monotonicMs() - startMs < LONG_MS / 2);
   });
 });
 

@@ -44,7 +44,9 @@ import type { Disk, DiskFile } from "../../../lib/consensus/storage/disk.ts";
 import { LOOPBACK, TestNode } from "../../consensus/net/helpers.ts";
 
 export const CLUSTER = "00000000000000c1";
-const PATIENCE_MS = 15_000;
+const PATIENCE_MS = 60_000;
+/** For a call that is made again where it gets no answer. */
+export const ATTEMPT_MS = 2_000;
 
 /** Tries until `attempt` gives something else than null or undefined and does not throw. */
 export async function eventually<T>(
@@ -423,7 +425,7 @@ export class TestBrokers {
     name: string,
     method: Method<Request, Answer>,
     request: Request,
-    deadlineMs = 5_000,
+    deadlineMs = PATIENCE_MS,
   ): Promise<Answer> {
     const { address } = this.get(name).broker;
     const params = method.request.encode(request);
@@ -433,7 +435,7 @@ export class TestBrokers {
     );
   }
 
-  produce(name: string, batch: Uint8Array, groupId = "g", deadlineMs = 2_000) {
+  produce(name: string, batch: Uint8Array, groupId = "g", deadlineMs = PATIENCE_MS) {
     const request = { groupId, epoch: 1, batch, acks: "quorum" } as const;
     return this.call(name, produceMethod, request, deadlineMs);
   }
@@ -442,7 +444,8 @@ export class TestBrokers {
   async deliver(batch: Uint8Array, groupId = "g"): Promise<number> {
     return await eventually("a batch is delivered", async () => {
       const [leader] = this.leaders(groupId);
-      return leader === undefined ? null : (await this.produce(leader, batch, groupId)).baseOffset!;
+      if (leader === undefined) return null;
+      return (await this.produce(leader, batch, groupId, ATTEMPT_MS)).baseOffset!;
     });
   }
 

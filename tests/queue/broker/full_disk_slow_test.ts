@@ -40,17 +40,15 @@ async function fill(cluster: TestBrokers): Promise<void> {
 async function assertResumes(cluster: TestBrokers): Promise<void> {
   const before = await cluster.deliver(sentBy(9, 0, 5));
   await cluster.deliver(sentBy(9, 5, 5));
-  const [leader] = cluster.leaders();
-  const { startOffset, endOffset } = await eventually(
-    "the group agrees on what was dropped",
-    async () => {
-      const answer = await cluster.fetch(leader, before);
-      return cluster.partition(leader)!.machine.startOffset === answer.startOffset ? answer : null;
-    },
-  );
+  // The lead returns to a broker that has room again, and retention may drop more meanwhile.
+  const { startOffset, endOffset, first, kept } = await eventually("one look at all", async () => {
+    const [leader] = cluster.leaders();
+    const answer = await cluster.fetch(leader, before);
+    const first = await codeOf(cluster.fetch(leader, 0));
+    return { ...answer, first, kept: await cluster.messages(leader, answer.startOffset) };
+  });
   assert(startOffset > 0 && startOffset < before, `${startOffset} to ${endOffset}`);
-  assertEquals(await codeOf(cluster.fetch(leader, 0)), "offset_out_of_range");
-  const kept = await cluster.messages(leader, startOffset);
+  assertEquals(first, "offset_out_of_range");
   assertEquals(kept.length, endOffset - startOffset, "every message within the limit is there");
 }
 

@@ -12,7 +12,7 @@ import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
 import { groupDirectory, NOTES_FILE } from "../../../lib/consensus/storage/layout.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { CLUSTER, codeOf, eventually, TestBrokers } from "./cluster.ts";
+import { ATTEMPT_MS, CLUSTER, codeOf, eventually, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 
 /** Waits until the leader's report names exactly these brokers as the settled voters. */
@@ -61,7 +61,7 @@ Deno.test("a killed leader's partition goes on, and moves back when it has caugh
     assertEquals(await cluster.deliver(sentBy(7, 2)), 2);
     cluster.start("b1");
     await cluster.led("b1");
-    assertEquals(await cluster.messages("b1"), ["0:m0", "1:m0", "2:m0"]);
+    assertEquals(await eventually("all", () => cluster.messages("b1")), ["0:m0", "1:m0", "2:m0"]);
   });
 });
 
@@ -75,7 +75,8 @@ Deno.test("all brokers killed and started without managers elect, and have every
     cluster.managers.silent = true;
     names.forEach((name, at) => cluster.start(name, listen[at]));
     assertEquals(await cluster.deliver(sentBy(7, 9)), 9);
-    assertEquals((await cluster.messages(cluster.leaders()[0])).length, 10);
+    const kept = await eventually("a leader", () => cluster.messages(cluster.leaders()[0]));
+    assertEquals(kept.length, 10);
   });
 });
 
@@ -228,7 +229,9 @@ Deno.test("a full disk refuses messages, goes on serving them, and resumes by it
     void cluster.produce("b1", sentBy(7, 0, 50)).catch(() => {});
     await eventually(
       "it refuses",
-      async () => await codeOf(cluster.produce("b1", sentBy(8, 0, 50))) === "disk_full" || null,
+      async () =>
+        await codeOf(cluster.produce("b1", sentBy(8, 0, 50), "g", ATTEMPT_MS)) === "disk_full" ||
+        null,
     );
     assertEquals((await cluster.messages("b1")).length, 50);
     disk.full = false;

@@ -17,7 +17,7 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { homeOf } from "../../../lib/queue/client/homes.ts";
 import { batchOf } from "../partition/support.ts";
-import { codeOf, eventually, TestBrokers } from "./cluster.ts";
+import { ATTEMPT_MS, codeOf, eventually, TestBrokers } from "./cluster.ts";
 
 const TARGET = { groupId: "g", epoch: 1 };
 const GROUPS = ["a", "b", "c", "d", "e"];
@@ -32,7 +32,7 @@ function asker(cluster: TestBrokers) {
       const [leader] = cluster.leaders();
       return leader === undefined
         ? null
-        : cluster.call(leader, method, { ...TARGET, ...request } as Request);
+        : cluster.call(leader, method, { ...TARGET, ...request } as Request, 2 * ATTEMPT_MS);
     });
 }
 
@@ -120,6 +120,7 @@ Deno.test("groups and consumers go on where they were when homes take them over,
     assert(committed > 9);
     for (const name of ["b1", "b2", "b3"]) await cluster.kill(name);
     for (const name of ["b1", "b2", "b3"]) cluster.start(name);
+    await cluster.led("b1");
     await checkAll(cluster);
     assertEquals((await ask(committedOffsetMethod, { group: "busy", born: 3 })).offset, 9);
     // Fences hold, whoever claimed where.

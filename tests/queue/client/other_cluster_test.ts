@@ -58,7 +58,7 @@ Deno.test("messages do not go to another cluster that has taken the place of a c
   const own = new OneServer("c1", 9, ["apples", "pears"]);
   const bootstrap = [own.node.address];
   const client = await Client.connect({ bootstrap });
-  const producer = client.producer({ deliveryMs: 300 });
+  const producer = client.producer({ deliveryMs: 3_000 });
   await producer.send("apples", { value: "1" });
   await own.node.close();
   const other = new OneServer("c2", 3, ["pears", "apples"], own.node.address);

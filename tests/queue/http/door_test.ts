@@ -10,6 +10,7 @@ import { newClient, RawSocket, TestNode, until } from "../../consensus/net/helpe
 
 async function withDoor(
   test: (node: TestNode, seen: HttpRequest[]) => Promise<void>,
+  arrivalMs = 60_000,
 ): Promise<void> {
   const seen: HttpRequest[] = [];
   const handle = (request: HttpRequest) => {
@@ -17,7 +18,7 @@ async function withDoor(
     return Promise.resolve(success({ path: request.path, body: displayText(request.body) }));
   };
   const node = new TestNode();
-  const server = HttpServer.behind({ clock: systemClock, handle, arrivalMs: 300 });
+  const server = HttpServer.behind({ clock: systemClock, handle, arrivalMs });
   node.mux.register(new HttpDoor(server));
   try {
     await test(node, seen);
@@ -48,7 +49,7 @@ Deno.test("a request that does not arrive is refused, and its connection counted
     assertStringIncludes(displayText(await slow.bytesUntilClosed()), "408 Request Timeout");
     await until(() => node.counters.connections === 0, "it is gone");
     assertEquals(seen, []);
-  });
+  }, 300);
 });
 
 Deno.test("TLS is refused without a word", async () => {

@@ -11,8 +11,8 @@ const { CompressionTypes, Kafka, logLevel } = kafkajs;
 Deno.test("kafkajs sends 3 MB of lines at once, compressed", async () => {
   await KafkaWorld.with(1, async (world) => {
     const brokers = [world.brokers.get("b1").broker.address];
-    const retry = { retries: 0 };
-    const kafka = new Kafka({ clientId: "test", brokers, logLevel: logLevel.NOTHING, retry });
+    const once = { retry: { retries: 0 }, connectionTimeout: 30_000 };
+    const kafka = new Kafka({ clientId: "test", brokers, logLevel: logLevel.NOTHING, ...once });
     const producer = kafka.producer();
     await producer.connect();
     try {

@@ -19,7 +19,7 @@ import {
   topicOptionsMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { noteActMethod } from "../../../lib/queue/protocol/users.ts";
-import { CLUSTER, TestBrokers } from "../broker/cluster.ts";
+import { CLUSTER, eventually, TestBrokers } from "../broker/cluster.ts";
 import { RawKafkaClient } from "./client.ts";
 
 export class KafkaWorld {
@@ -56,6 +56,9 @@ export class KafkaWorld {
       const names = Array.from({ length: count }, (_, at) => `b${at + 1}`);
       for (const name of names) world.attach(name);
       await brokers.host(...names);
+      const knows = (name: string) =>
+        brokers.partition(name)?.replica.raft.leader === brokers.id("b1");
+      await eventually("all know the leader", () => names.every(knows) || null);
       await test(world);
     });
   }

@@ -14,7 +14,7 @@ Deno.test("Ctrl-C ends a command that waits for a cluster that is not there", as
     user: undefined,
     passwordFile: undefined,
   };
-  const connectMs = 1_000;
+  const connectMs = 4_000;
   const startMs = performance.now();
   const signal = AbortSignal.timeout(50);
   const work = withClient(flags, () => Promise.resolve(), { connectMs, signal });

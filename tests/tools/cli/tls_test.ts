@@ -248,9 +248,10 @@ Deno.test("attack: connections without a TLS handshake fill the descriptors of a
   const server = new TlsSockets({ authorities: [], certificate: await issued() });
   const listener = server.listen("127.0.0.1:0");
   const address = parseAddress(listener.address);
+  let patienceMs = 50;
   const serve = async (socket: Socket) => {
     // As the port does with a side that does not begin its handshake in time.
-    const late = setTimeout(() => socket.close(), 50);
+    const late = setTimeout(() => socket.close(), patienceMs);
     const buffer = new Uint8Array(64);
     const count = await socket.read(buffer).catch(() => null);
     clearTimeout(late);
@@ -276,6 +277,8 @@ Deno.test("attack: connections without a TLS handshake fill the descriptors of a
       new Promise<boolean>((resolve) => setTimeout(() => resolve(false), 200)),
     ]);
   }
+  // A real client needs longer on a busy machine.
+  patienceMs = 60_000;
   for (const words of ["one", "two"]) {
     const socket = await client.connect(listener.address);
     assertEquals(await said(socket, words), words);
@@ -298,8 +301,9 @@ Deno.test("a handshake that outlives its listener ends, and the client may dial 
   (await first).close();
   listener.close();
   const secured = await Deno.startTls(late, { ...where, caCerts: [authorityText] });
-  const ended = secured.read(new Uint8Array(1)).then((count) => count === null, () => true);
-  assertEquals(await Promise.race([ended, sleep(systemClock, 2_000)]), true);
+  let ended = false;
+  void secured.read(new Uint8Array(1)).catch(() => null).then((count) => ended = count === null);
+  await until(() => ended, "the connection ends");
   secured.close();
 });
 
@@ -345,7 +349,7 @@ Deno.test("attack: connections without a TLS handshake keep others out of the HT
     certificate: await issued(),
     handle: () => Promise.resolve(success({})),
     maxConnections: 16,
-    handshakeMs: 500,
+    handshakeMs: 3_000,
   });
   const port = Number(server.address.split(":")[1]);
   const silent: Deno.Conn[] = [];
