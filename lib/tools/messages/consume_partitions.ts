@@ -97,14 +97,14 @@ export async function consumeLast(
   count: number,
   options: Consumption,
 ): Promise<void> {
-  const { topic, partitions, follow, printer, signal } = options;
+  const { partitions, follow, printer, signal } = options;
   const ends = new Map<number, number>();
   let newest: readonly Placed[] = [];
   for (const partition of partitions) {
-    const end = await queue.offset(topic, partition, "latest");
+    const end = await offsetAt(queue, partition, options, "latest");
     ends.set(partition, end);
     const kept: Placed[] = [];
-    const from = await startOffset(queue, topic, partition, { kind: "before_end", count }, end);
+    const from = await startOffset(queue, partition, { kind: "before_end", count }, end, options);
     for await (const records of recordsBetween(queue, partition, from, end, options)) {
       for (const record of records) kept.push({ partition, record: copied(record) });
     }
@@ -129,9 +129,9 @@ async function consumePartition(
   position: LogPosition,
   options: Consumption,
 ): Promise<void> {
-  const { topic, follow, printer } = options;
-  const end = follow ? Infinity : await queue.offset(topic, partition, "latest");
-  const from = await startOffset(queue, topic, partition, position, end);
+  const { follow, printer } = options;
+  const end = follow ? Infinity : await offsetAt(queue, partition, options, "latest");
+  const from = await startOffset(queue, partition, position, end, options);
   const least = position.kind === "offset" ? position.offset : 0;
   for await (const records of recordsBetween(queue, partition, from, end, options)) {
     await printer.print(partition, records.filter(({ offset }) => offset >= least));
@@ -172,28 +172,45 @@ async function nextOf(
   }
 }
 
+/** With `follow` it waits for the brokers as reading does; 0 after the signal, when nothing is read. */
+async function offsetAt(
+  queue: Queue,
+  partition: number,
+  { topic, follow, signal }: Consumption,
+  at: "earliest" | "latest" | "time",
+  timeMs = 0,
+): Promise<number> {
+  for (;;) {
+    try {
+      return await unlessAborted(queue.offset(topic, partition, at, timeMs), signal) ?? 0;
+    } catch (thrown) {
+      if (!follow || !toTrilogError(thrown).retryable) throw thrown;
+    }
+  }
+}
+
 /** `end`: where reading stops, which offsets before the end count from; Infinity: it does not. */
 async function startOffset(
   queue: Queue,
-  topic: string,
   partition: number,
   position: LogPosition,
   end: number,
+  options: Consumption,
 ): Promise<number> {
+  const lastOffset = () => end === Infinity ? offsetAt(queue, partition, options, "latest") : end;
   if (position.kind === "offset") {
     // One that was just added may have no leader yet.
     if (position.offset === 0) return 0;
     // A partition may not have come to that offset yet.
-    const last = end === Infinity ? await queue.offset(topic, partition, "latest") : end;
-    return Math.min(position.offset, last);
+    return Math.min(position.offset, await lastOffset());
   }
   if (position.kind === "before_end") {
-    const last = end === Infinity ? await queue.offset(topic, partition, "latest") : end;
-    const start = await queue.offset(topic, partition, "earliest");
+    const last = await lastOffset();
+    const start = await offsetAt(queue, partition, options, "earliest");
     return Math.max(start, last - position.count);
   }
   const timeMs = position.kind === "time" ? position.timeMs : 0;
-  return await queue.offset(topic, partition, position.kind, timeMs);
+  return await offsetAt(queue, partition, options, position.kind, timeMs);
 }
 
 interface Placed {

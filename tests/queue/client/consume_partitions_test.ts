@@ -1,6 +1,6 @@
 /** `trilog consume` without a group, against partitions on virtual time. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import {
   consumeLast,
   consumePartitions,
@@ -120,6 +120,38 @@ Deno.test("with follow an outage ends nothing, however long it lasts", async () 
   assertEquals(linesOf(terminal), ["before", "after"]);
   controller.abort();
   await world.settle(running);
+  await world.end();
+});
+
+Deno.test("with follow the first offset is waited for, until the signal; without, it is given up", async () => {
+  const world = await worldWith(1);
+  world.partition("t", 0).produce("a", "b");
+  world.loses = (method) => method === "broker.list_offsets";
+  const queue = queueOf(world);
+  await assertRejects(() => world.settle(consumePartitions(queue, runOf(world, [0]).options)));
+  const follow = (position: Consumption["position"]) =>
+    runOf(world, [0], { follow: true, position });
+  const runs = [
+    follow({ kind: "earliest" }),
+    follow({ kind: "latest" }),
+    follow({ kind: "offset", offset: 1 }),
+    follow({ kind: "before_end", count: 1 }),
+  ];
+  const [last, interrupted] = [follow({ kind: "earliest" }), follow({ kind: "earliest" })];
+  const running = runs.map(({ options }) => consumePartitions(queue, options));
+  running.push(consumeLast(queue, 1, last.options));
+  const waiting = consumePartitions(queue, interrupted.options);
+  await world.pass(100 * second);
+  interrupted.controller.abort();
+  await world.settle(waiting);
+  world.loses = () => false;
+  await world.pass(10 * second);
+  world.partition("t", 0).produce("c");
+  await world.pass(second);
+  const printed = [...runs, last, interrupted].map(({ terminal }) => linesOf(terminal).join(""));
+  assertEquals(printed, ["abc", "c", "bc", "bc", "bc", ""]);
+  for (const { controller } of [...runs, last]) controller.abort();
+  await world.settle(Promise.all(running));
   await world.end();
 });
 
