@@ -196,7 +196,12 @@ export class Running {
   /** Sends a signal; a stopped process is let go on first where the signal needs that. */
   signal(signal: Deno.Signal): void {
     if (this.exited) return;
-    this.child.kill(signal);
+    try {
+      this.child.kill(signal);
+    } catch (thrown) {
+      // It has ended in this very turn.
+      if (!(thrown instanceof TypeError || thrown instanceof Deno.errors.NotFound)) throw thrown;
+    }
     if (signal === "SIGSTOP") this.stopped = true;
     if (signal === "SIGCONT") this.stopped = false;
   }

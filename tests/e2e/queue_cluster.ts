@@ -109,8 +109,12 @@ export class QueueCluster {
     return stdout;
   }
 
-  /** Waits until every broker is registered and alive. */
+  /** Waits until every server that runs listens, and every broker is registered and alive. */
   async ready(): Promise<void> {
+    // One that was started again counts as alive all along.
+    const isUp = ({ process }: Server) =>
+      process.exited || process.lines("stderr").some((line) => line.includes("listening on "));
+    await eventually("all servers to listen", () => this.servers.every(isUp) || null, START_MS);
     const ids = this.brokers.map(({ id }) => id);
     await eventually("all brokers to be alive", async () => {
       const { brokers } = await this.status();
@@ -119,7 +123,7 @@ export class QueueCluster {
     }, START_MS);
   }
 
-  /** What `cluster status` says of a moment after this call. */
+  /** What the leading manager says of a moment after this call. */
   async status(): Promise<ClusterStatus> {
     if (this.watch?.bootstrap !== this.bootstrap || this.watch.process.exited) {
       // One process that looks ten times a second costs less than one for each look.
@@ -133,10 +137,8 @@ export class QueueCluster {
     try {
       // The first line that comes may be of a look that began earlier.
       const { place } = await process.line("stdout", /^\{/, { from });
-      const { text } = await process.line("stdout", /^\{/, { from: place + 1 });
-      const status = JSON.parse(text);
-      if (status.partitions === undefined) throw new Error(`there is no status: ${text}`);
-      return status;
+      const { text } = await process.line("stdout", /"stale":false/, { from: place + 1 });
+      return JSON.parse(text);
     } finally {
       this.looks -= 1;
       // Unwatched, it would go on asking all servers for as long as the test runs.
@@ -146,6 +148,23 @@ export class QueueCluster {
 
   async createTopic(name: string, partitions = 1): Promise<void> {
     await this.done(["topic", "create", name, "--partitions", String(partitions)]);
+  }
+
+  /** Waits until the partitions, those in `homes` too, are led by their first replicas. */
+  async leadersSettled(): Promise<void> {
+    await eventually("every partition to be led by its first replica", async () => {
+      const { partitions, homes } = await this.status();
+      return [...partitions, ...homes].every(({ leader, replicas }) => leader === replicas[0]) ||
+        null;
+    });
+  }
+
+  /** Waits for the homes of groups, which come ten seconds after the start where no group asks. */
+  async homesMade(): Promise<void> {
+    await eventually("the homes of groups", async () => {
+      const { homes } = await this.status();
+      return homes.length > 0 && homes.every(({ state }) => state === "ok") || null;
+    });
   }
 
   /** Waits until every partition is on the wanted brokers, all of them alive. */
@@ -215,6 +234,8 @@ export interface ClusterStatus {
     readonly endOffset: number;
   }[];
   readonly homes: ClusterStatus["partitions"];
+  /** Replicas that brokers have yet to delete. */
+  readonly tombstones: number;
 }
 
 /** `count` numbered lines from `first` on. */

@@ -27,12 +27,12 @@ export class Servers {
     return server;
   }
 
-  /** Waits until so many managers vote, and all partitions have so many copies and voters. */
+  /** Waits for so many brokers and voting managers, and copies and voters of every partition. */
   async grown(servers: number, voters: number): Promise<void> {
     await eventually(`${servers} servers, of which ${voters} vote`, async () => {
-      const { managers, partitions } = await this.cluster.status();
+      const { managers, brokers, partitions } = await this.cluster.status();
       const voting = managers.filter(({ role }) => role !== "learner").length;
-      const done = managers.length === servers && voting === voters &&
+      const done = managers.length === servers && voting === voters && brokers.length >= servers &&
         partitions.every((one) => one.replicas.length === servers && one.voters.length === voters);
       return done || null;
     });
