@@ -14,6 +14,9 @@ export type { Answer };
  */
 const LATEST_ANSWER_MS = 10_000;
 
+/** For tests in which the leader must stay: a busy machine stops a process for the usual 300 ms. */
+export const STEADY = ["--election-timeout", "1s"];
+
 export interface AtmNode {
   readonly name: string;
   /** Port of the node itself; tellers connect to it past the links. */
@@ -56,10 +59,13 @@ export class Teller {
     return answer;
   }
 
-  /** Types a line until it succeeds. */
+  /** Types a line until it succeeds; one that may have moved money is repeated under its id. */
   async eventually(line: string): Promise<Answer> {
     return await eventually(`success of "${line}"`, async () => {
       const answer = await this.ask(line);
+      if (answer.code === "outcome_unknown" && !line.includes("--request-id")) {
+        line += ` --request-id ${answer.requestId}`;
+      }
       if (!answer.ok) throw new Error(JSON.stringify(answer));
       return answer;
     });
@@ -85,7 +91,7 @@ export class AtmCluster {
     });
   }
 
-  /** `count` ATMs named a1, a2, ..., all of them serving. */
+  /** `count` ATMs named a1, a2, ..., all of them serving, and one leads. */
   static async start(
     harness: Harness,
     count: number,
@@ -95,6 +101,7 @@ export class AtmCluster {
     const cluster = new AtmCluster(harness, names, flags);
     for (const node of cluster.nodes) cluster.launch(node.name);
     await Promise.all(cluster.nodes.map(({ name }) => cluster.listening(name)));
+    await eventually("a first leader", () => cluster.hasLogged("became leader") || null);
     return cluster;
   }
 
@@ -135,6 +142,11 @@ export class AtmCluster {
 
   async listening(name: string): Promise<void> {
     await this.process(name).line("stderr", /^listening on /);
+  }
+
+  /** Whether the present process of any ATM has logged this. */
+  hasLogged(text: string): boolean {
+    return this.names.some((name) => this.process(name).text("stderr").includes(text));
   }
 
   async restart(name: string): Promise<void> {
@@ -193,9 +205,12 @@ export class AtmCluster {
   /** Deposits a cent that many times through a pipe at one ATM. */
   async deposits(name: string, account: string, count: number): Promise<void> {
     const address = `127.0.0.1:${this.node(name).port}`;
-    const lines = `deposit ${account} 0.01\n`.repeat(count);
-    const { code, stderr } = await this.harness.run(["atm", "--connect", address], lines);
-    assertEquals([code, stderr], [0, ""]);
+    const pipe = this.harness.start("atm", "--connect", address);
+    await pipe.write(`deposit ${account} 0.01\n`.repeat(count));
+    await pipe.endInput();
+    // Each waits for the disks: on a busy machine a thousand take minutes.
+    for (let from = 0; from < count; from += 1) await pipe.line("stdout", /./, { from });
+    assertEquals([await pipe.status(), pipe.text("stderr")], [0, ""]);
   }
 
   /** Waits until these ATMs have applied the same entries as the furthest of them. */

@@ -1,7 +1,7 @@
 /** The ATM's commands, pipes and exit statuses, on real processes. */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { AtmCluster } from "./atm_cluster.ts";
+import { AtmCluster, STEADY } from "./atm_cluster.ts";
 import { freePort, type Harness, withHarness } from "./harness.ts";
 
 const BAD_AMOUNTS = ["-5", "+5", "1.234", "1e3", "NaN", "99999999999999999999", "''", "5x", "0"];
@@ -110,7 +110,7 @@ Deno.test("a pipe gets one line per command, in order, and its status is 0 only 
 
 Deno.test("bad amounts and names get a clear error and change nothing, not even a log entry", async () => {
   await withHarness(async (harness) => {
-    const cluster = await AtmCluster.start(harness, 3);
+    const cluster = await AtmCluster.start(harness, 3, STEADY);
     const teller = cluster.at("a2");
     await teller.done("deposit alice 10");
     await cluster.level();

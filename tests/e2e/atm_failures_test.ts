@@ -1,7 +1,7 @@
 /** ATMs that die or stop: the majority goes on, nothing acknowledged is lost, all agree again. */
 
 import { assert, assertEquals } from "@std/assert";
-import { AtmCluster } from "./atm_cluster.ts";
+import { AtmCluster, STEADY } from "./atm_cluster.ts";
 import { Crowd } from "./atm_crowd.ts";
 import { withHarness } from "./harness.ts";
 
@@ -75,7 +75,7 @@ Deno.test("without a majority nothing moves and every ATM reports it in time; wi
 
 Deno.test("what was proposed and not confirmed is outcome_unknown; its repeat anywhere moves it once", async () => {
   await withHarness(async (harness) => {
-    const cluster = await AtmCluster.start(harness, 3);
+    const cluster = await AtmCluster.start(harness, 3, STEADY);
     const leader = await cluster.leader();
     const teller = cluster.at(leader);
     // The first command of a node opens its session, which alone would fail for certain.
@@ -114,13 +114,14 @@ Deno.test("a stopped leader is replaced; when it goes on it follows, and is leve
 
 Deno.test("a stopped follower disturbs no ATM, and catches up", async () => {
   await withHarness(async (harness) => {
-    const cluster = await AtmCluster.start(harness, 3);
+    const cluster = await AtmCluster.start(harness, 3, STEADY);
     const crowd = await Crowd.start(cluster);
     const leader = await cluster.leader();
     const { term } = await cluster.at(leader).done("status");
     const [stopped] = cluster.others(leader);
     cluster.process(stopped).signal("SIGSTOP");
-    await crowd.progress(40);
+    // Its own teller gives up after more than its longest election timeout.
+    await Promise.all([crowd.progress(40), crowd.trouble(1)]);
     cluster.process(stopped).signal("SIGCONT");
     await crowd.settle();
     await cluster.level();

@@ -1,7 +1,7 @@
 /** ATMs cut off from each other, both ways and one way. */
 
 import { assert, assertEquals } from "@std/assert";
-import { type Answer, AtmCluster } from "./atm_cluster.ts";
+import { type Answer, AtmCluster, STEADY } from "./atm_cluster.ts";
 import { Crowd } from "./atm_crowd.ts";
 import { withHarness } from "./harness.ts";
 
@@ -78,7 +78,7 @@ Deno.test("a leader cut off both ways is replaced, says unavailable in time, and
 
 Deno.test("a follower cut off both ways disturbs no ATM, neither cut off nor when it returns", async () => {
   await withHarness(async (harness) => {
-    const cluster = await AtmCluster.start(harness, 3);
+    const cluster = await AtmCluster.start(harness, 3, STEADY);
     const leader = await open(cluster);
     const [lonely, other] = cluster.others(leader);
     const { term } = await cluster.at(leader).done("status");

@@ -88,8 +88,7 @@ Deno.test("a wiped ATM returns as a new identity: learner, then voter; its old s
     });
     assertEquals(after[leader].replicaId, before[leader].replicaId);
     assertEquals(after[other].replicaId, before[other].replicaId);
-    const log = cluster.process(leader).lines("stderr").join("\n");
-    assert(log.includes("taken in as a learner"), "it was a learner first");
+    assert(cluster.hasLogged("taken in as a learner"), "it was a learner first");
     await crowd.settle();
     await cluster.level();
     // It counts as a voter now: the bank goes on with it and one more.

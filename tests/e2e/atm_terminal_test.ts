@@ -7,6 +7,10 @@ import { findScript } from "../programs.ts";
 
 const script = findScript();
 
+/** Bracketed paste is on while a line is typed. */
+const PROMPT_BEGINS = "\x1b[?2004h";
+const PROMPT_ENDS = "\x1b[?2004l";
+
 /** A person at a terminal. */
 class Person {
   private constructor(private readonly process: Running) {}
@@ -17,7 +21,12 @@ class Person {
     return new Person(harness.startCommand(script!, "-qec", line, "/dev/null"));
   }
 
+  /** Between a result and the next prompt the terminal is not raw, and acts on control keys itself. */
   async press(keys: string): Promise<void> {
+    await eventually("a prompt", () => {
+      const text = this.process.text("stdout");
+      return text.lastIndexOf(PROMPT_BEGINS) > text.lastIndexOf(PROMPT_ENDS) || null;
+    });
     await this.process.write(keys);
   }
 

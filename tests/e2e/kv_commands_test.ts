@@ -138,7 +138,8 @@ Deno.test("a client at a prompt prints its results, and Ctrl-D leaves", { ignore
     await terminal.write("set a 1\r");
     await eventually("the result", () => /\bok\b/.test(terminal.text("stdout")) || null);
     await terminal.write("get a\r");
-    await eventually("the value", () => /^1\r?$/m.test(terminal.text("stdout")) || null);
+    // Before the next prompt the terminal is not raw, and takes Ctrl-D for itself.
+    await eventually("the value", () => /^1\r?\n.*kv> /ms.test(terminal.text("stdout")) || null);
     await terminal.write("\x04");
     assertEquals(await terminal.status(), 0);
   });

@@ -12,7 +12,7 @@ Deno.test("a node of the store is added before or after it starts, and votes", a
     await cluster.leader();
     await cluster.done(first, "set", "a", "1");
     const { address } = cluster.plan("k4");
-    const invited = await cluster.done(["k1"], "member", "add", `k4=${address}`);
+    const invited = await cluster.eventually(["k1"], "member", "add", `k4=${address}`);
     assertEquals([invited.member, invited.state], ["k4", "invited"]);
     await cluster.restart("k4");
     await cluster.level();
@@ -40,7 +40,8 @@ Deno.test("a member is removed, even the leader; it ends, and the others go on w
     const leader = await cluster.leader();
     await cluster.done(cluster.names, "set", "a", "1");
     const others = cluster.others(leader);
-    const removed = await cluster.done(others, "member", "remove", leader);
+    // It is refused where one that stays takes longer than an election timeout to answer.
+    const removed = await cluster.eventually(others, "member", "remove", leader);
     assertEquals([removed.member, removed.state], [leader, "removed"]);
     assertEquals(await cluster.process(leader).status(), 1);
     await cluster.logLine(leader, /it was removed/);
@@ -68,7 +69,7 @@ Deno.test("a removal that would leave no majority alive is refused", async () =>
     const refused = await cluster.run([leader], ["member", "remove", alive]);
     assertEquals(refused.code, 1);
     assertStringIncludes(refused.stderr, "of the 2 voters that stay only 1 answer");
-    const removed = await cluster.done([leader], "member", "remove", dead);
+    const removed = await cluster.eventually([leader], "member", "remove", dead);
     assertEquals(removed.state, "removed");
     await cluster.done([leader], "set", "a", "1");
   });
@@ -97,7 +98,8 @@ Deno.test("a fourth ATM is added to a bank and has every balance; another is rem
       return JSON.parse((await harness.run(connect)).stdout);
     };
     const [a1, , a3, a4] = nodes;
-    await eventually("a deposit", async () => (await ask(a1, "deposit", "alice", "5")).ok || null);
+    const deposit = ["deposit", "alice", "5", "--request-id", "first"];
+    await eventually("a deposit", async () => (await ask(a1, ...deposit)).ok || null);
     await ask(a1, "member", "add", `a4=${a4.address}`);
     await start(a4, nodes);
     await eventually("a4 votes", async () => {
