@@ -54,7 +54,9 @@ test("every route answers on each of the managers, and each sees what another di
     }
     assertEquals(places, [[0, 0], [1, 0], [0, 1]]);
     const consumer = { topic, consumer_id };
-    const { size, partitions } = await done(others[1], "GET /size", consumer);
+    // The first question about a consumer waits for the homes of groups to be made.
+    const patient = new PersistentClient([others[1].http!]);
+    const { size, partitions } = await patient.done("GET /size", consumer);
     assertEquals([size, partitions], [3, { "0": 2, "1": 1 }]);
     const first = await done(manager, "GET /consumer/consume", consumer);
     assertEquals([first.message, first.partition, first.offset], ["a", 0, 0]);
@@ -82,7 +84,11 @@ test("failures have a code and a status, and no client can harm a manager", asyn
   assertEquals(await produce({ partition: 1 }), [404, "no_such_partition"]);
   assertEquals(await produce({ message: 7 }), [400, "invalid_argument"]);
   assertEquals(await produce({ message: "x".repeat(1_100_000) }), [413, "message_too_large"]);
-  assertEquals(await produce({ message: "x".repeat(3_000_000) }), [413, "message_too_large"]);
+  // Only announced: to a client that is still sending, the reset may come before the answer.
+  const huge = await ask(other.http!, "POST /producer/produce", {}, {
+    "content-length": "3000000",
+  });
+  assertEquals([huge.http, huge.code], [413, "message_too_large"]);
   assertEquals(await refused(other, "POST /consumer/register", { topic: "none" }), [
     404,
     "no_such_topic",
@@ -96,6 +102,23 @@ test("failures have a code and a status, and no client can harm a manager", asyn
   assert((await done(other, "GET /topics")).topics.includes(topic));
 });
 
+async function assertServersShown(cluster: QueueCluster, manager: Server): Promise<void> {
+  const writer = await cluster.leadingManager();
+  const status = await done(manager, "GET /managers");
+  assertEquals(status.writer, writer.id);
+  assertEquals(status.managers.map((one: { id: string }) => one.id), ["m1", "m2", "m3"]);
+  assert(status.managers.every((one: { alive: boolean }) => one.alive), status.text);
+  const { brokers } = await done(manager, "GET /brokers");
+  assertEquals(brokers.map((one: { id: string }) => one.id), ["b1", "b2", "b3"]);
+  for (const broker of brokers) {
+    assertEquals([broker.alive, broker.partitions_hosted], [true, ["t/0"]]);
+  }
+  const led = brokers.flatMap((one: { partitions_led: string[] }) => one.partitions_led);
+  assertEquals(led, ["t/0"]);
+  const health = await done(manager, "GET /health");
+  assertEquals([health.manager, health.live, health.ready], [manager.id, true, true]);
+}
+
 Deno.test("the servers are shown, and metrics count what happened", async () => {
   await withHarness(async (harness) => {
     const cluster = await started(harness);
@@ -103,37 +126,26 @@ Deno.test("the servers are shown, and metrics count what happened", async () => 
     const client = new PersistentClient(addressesOf(cluster));
     const topic = "t";
     const { producer_id } = await client.done("POST /producer/register", { topic });
-    for (let at = 0; at < 5; at += 1) {
-      await client.done("POST /producer/produce", { topic, producer_id, message: `${at}` });
+    for (const message of "01234") {
+      const parameters = { topic, producer_id, message, request_id: message };
+      await client.done("POST /producer/produce", parameters);
     }
-    // The homes of groups come some seconds after the start, and are shown nowhere here.
-    await eventually("the homes of groups", async () => {
-      return (await cluster.status()).homes.length > 0 || null;
-    });
-    const writer = await cluster.leadingManager();
+    // They are shown nowhere here.
+    await cluster.homesMade();
+    // Probes and scrapes give a server one second, and leaders may change between two looks.
     for (const manager of managers) {
-      const status = await done(manager, "GET /managers");
-      assertEquals(status.writer, writer.id);
-      assertEquals(status.managers.map((one: { id: string }) => one.id), ["m1", "m2", "m3"]);
-      assert(status.managers.every((one: { alive: boolean }) => one.alive), status.text);
-      const { brokers } = await done(manager, "GET /brokers");
-      assertEquals(brokers.map((one: { id: string }) => one.id), ["b1", "b2", "b3"]);
-      for (const broker of brokers) {
-        assertEquals([broker.alive, broker.partitions_hosted], [true, ["t/0"]]);
-      }
-      const led = brokers.flatMap((one: { partitions_led: string[] }) => one.partitions_led);
-      assertEquals(led, ["t/0"]);
-      const health = await done(manager, "GET /health");
-      assertEquals([health.manager, health.live, health.ready], [manager.id, true, true]);
+      await eventually("the servers", () => assertServersShown(cluster, manager).then(() => true));
     }
-    const { text, headers } = await ask(managers[2].http!, "GET /metrics");
-    assert(String(headers["content-type"]).startsWith("text/plain"), "Prometheus's format");
-    const sum = (name: string) =>
-      [...text.matchAll(new RegExp(`^${name}(?:\\{[^}]*\\})? (\\S+)$`, "gm"))]
-        .reduce((sum, [, value]) => sum + Number(value), 0);
-    assertEquals(sum("trilog_up"), 6);
+    const sum = await eventually("the counts of all servers", async () => {
+      const { text, headers } = await ask(managers[2].http!, "GET /metrics");
+      assert(String(headers["content-type"]).startsWith("text/plain"), "Prometheus's format");
+      const sum = (name: string) =>
+        [...text.matchAll(new RegExp(`^${name}(?:\\{[^}]*\\})? (\\S+)$`, "gm"))]
+          .reduce((sum, [, value]) => sum + Number(value), 0);
+      assertEquals([sum("trilog_up"), sum("trilog_partition_end_offset")], [6, 5]);
+      return sum;
+    });
     assertEquals(sum("trilog_produced_messages_total"), 5);
-    assertEquals(sum("trilog_partition_end_offset"), 5);
     assert(sum("trilog_commit_seconds_count") >= 6);
     assert(sum("trilog_leader_changes_total") >= 2);
     assert(sum("trilog_disk_sync_seconds_count") > 0);
@@ -173,8 +185,10 @@ Deno.test("a broker is emptied and removed over HTTP while messages stay", async
     assertEquals(await brokerOf(), undefined);
     const { consumer_id } = await done(manager, "POST /consumer/register", { topic });
     const consumed: string[] = [];
+    const client = new PersistentClient([other.http!]);
     for (;;) {
-      const { message } = await done(other, "GET /consumer/consume", { topic, consumer_id });
+      const parameters = { topic, consumer_id, request_id: `${consumed.length}` };
+      const { message } = await client.done("GET /consumer/consume", parameters);
       if (message === null) break;
       consumed.push(message);
     }

@@ -28,7 +28,7 @@ export function ask(
   const [method, path] = line.split(" ");
   const body = parameters === undefined ? "" : JSON.stringify(parameters);
   const length = String(new TextEncoder().encode(body).length);
-  const all = { ...headers, "content-length": length, connection: "close" };
+  const all = { "content-length": length, ...headers, connection: "close" };
   return new Promise((resolve, reject) => {
     const outgoing: ClientRequest = nodeRequest(
       `http://${address}${path}`,
@@ -73,12 +73,14 @@ export class PersistentClient {
    * or makes something names it by a `request_id`.
    */
   async done(line: string, parameters: object = {}): Promise<Answered> {
+    let { patienceMs } = this;
     const answer = await eventually(`${line} to be answered`, async () => {
       const address = this.managers[this.next % this.managers.length];
-      const answer = await ask(address, line, parameters, {}, this.patienceMs)
-        .catch(() => null);
+      const answer = await ask(address, line, parameters, {}, patienceMs).catch(() => null);
       if (answer !== null && answer.http !== 503) return answer;
       this.next += 1;
+      // On a busy machine no answer may ever come within a short time.
+      patienceMs = Math.min(2 * patienceMs, PATIENCE_MS);
       return null;
     }, 60_000);
     if (answer.status === "success") return answer;

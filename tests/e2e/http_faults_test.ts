@@ -46,8 +46,9 @@ async function begin(cluster: QueueCluster): Promise<Course> {
   await cluster.ready();
   const client = new PersistentClient(cluster.managers.map(({ http }) => http!));
   await client.done("POST /topics", { name: topic, number_of_partitions: 2 });
-  const { producer_id } = await client.done("POST /producer/register", { topic });
-  const { consumer_id } = await client.done("POST /consumer/register", { topic });
+  const named = (request_id: string) => ({ topic, request_id });
+  const { producer_id } = await client.done("POST /producer/register", named("producer"));
+  const { consumer_id } = await client.done("POST /consumer/register", named("consumer"));
   return new Course(client, producer_id, consumer_id);
 }
 
@@ -193,17 +194,21 @@ Deno.test("a consumer behind the retention limit goes on and learns how much it 
     const { consumer_id } = await ask(http!, "POST /consumer/register", { topic });
     const line = "x".repeat(1_000);
     await cluster.done(["produce", topic], `first\n${`${line}\n`.repeat(100)}`);
-    const consumer = { topic, consumer_id };
-    assertEquals((await ask(http!, "GET /consumer/consume", consumer)).message, "first");
+    const client = new PersistentClient([http!]);
+    const consume = (request_id: string) =>
+      client.done("GET /consumer/consume", { topic, consumer_id, request_id });
+    assertEquals((await consume("1")).message, "first");
     await cluster.done(["produce", topic, "--batch-size", "4KiB"], `${line}\n`.repeat(900));
     const start = await eventually("retention to drop messages", async () => {
       const { partitions } = JSON.parse(await cluster.done(["topic", "describe", topic, "--json"]));
       return partitions[0].startOffset > 1 ? partitions[0].startOffset : null;
     });
-    const answer = await ask(http!, "GET /consumer/consume", consumer);
+    // A further round of retention would have the consumer miss more.
+    await cluster.done(["topic", "alter", topic, "--retention-bytes", "1GiB"]);
+    const answer = await consume("2");
     assert(answer.offset >= start, answer.text);
     assertEquals([answer.message, answer.skipped], [line, answer.offset - 1]);
-    const next = await ask(http!, "GET /consumer/consume", consumer);
+    const next = await consume("3");
     assertEquals([next.offset, next.skipped], [answer.offset + 1, undefined]);
   });
 });

@@ -8,7 +8,7 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { ask, PersistentClient } from "./http_client.ts";
-import { nowMs, sleep, withHarness } from "./harness.ts";
+import { eventually, nowMs, sleep, withHarness } from "./harness.ts";
 import { QueueCluster, type Server } from "./queue_cluster.ts";
 
 const TOPICS = ["ENGINE", "FRONT", "BACK"];
@@ -20,7 +20,7 @@ const PRODUCERS = 5;
 export interface ReferenceShape {
   /** Of each producer's log file. */
   readonly lines: number;
-  /** Servers killed (-9) and started again while all of it runs; they may be over sooner. */
+  /** Servers killed (-9) and started again while all of it runs; it may be over after two. */
   readonly kills: number;
   /** How long a server stays away. */
   readonly awayMs: number;
@@ -57,8 +57,12 @@ function topicOf(line: string): string {
   return line.slice(line.lastIndexOf(" ") + 1);
 }
 
-/** Sends each line to the topic in its last field, one after the other. */
-async function produceFile(client: PersistentClient, path: string): Promise<void> {
+/** Sends each line to the topic in its last field, one after the other; the last after `disturbed`. */
+async function produceFile(
+  client: PersistentClient,
+  path: string,
+  disturbed: () => Promise<unknown>,
+): Promise<void> {
   const lines = Deno.readTextFileSync(path).trimEnd().split("\n");
   const ids = new Map<string, number>();
   for (const topic of TOPICS) {
@@ -66,6 +70,7 @@ async function produceFile(client: PersistentClient, path: string): Promise<void
     ids.set(topic, (await client.done("POST /producer/register", request)).producer_id);
   }
   for (const [at, message] of lines.entries()) {
+    if (at === lines.length - 1) await disturbed();
     const topic = topicOf(message);
     const request = { topic, producer_id: ids.get(topic), message, request_id: `${at}` };
     await client.done("POST /producer/produce", request);
@@ -106,9 +111,9 @@ async function consumeTopics(
 async function disturb(
   cluster: QueueCluster,
   shape: ReferenceShape,
+  killed: string[],
   over: () => boolean,
-): Promise<string[]> {
-  const killed: string[] = [];
+): Promise<void> {
   const turn = (servers: readonly Server[], at: number) => servers[at % servers.length];
   while (killed.length < shape.kills && !over()) {
     const at = killed.length;
@@ -124,7 +129,6 @@ async function disturb(
     await victim.process.line("stderr", /^listening on/);
     await cluster.ready();
   }
-  return killed;
 }
 
 function assertExact(consumed: readonly Consumed[], topics: readonly string[], lines: string[]) {
@@ -164,14 +168,17 @@ export async function runReference(shape: ReferenceShape): Promise<ReferenceFigu
     }
     const startMs = nowMs();
     let done = false;
+    const killed: string[] = [];
+    // On a quick machine all lines are sent before the first server is back.
+    const disturbed = () => eventually("a kill of each kind", () => killed.length >= 2 || null);
     const producing = Promise.all(
-      files.map((file, at) => produceFile(new PersistentClient(managers, at), file)),
+      files.map((file, at) => produceFile(new PersistentClient(managers, at), file, disturbed)),
     ).finally(() => done = true);
     const consuming = CONSUMED.map((topics, at) =>
       consumeTopics(new PersistentClient(managers, at), `consumer ${at}`, topics, () => done)
     );
-    const disturbing = disturb(cluster, shape, () => done);
-    const [consumed, killed] = await Promise.all([Promise.all(consuming), disturbing, producing]);
+    const disturbing = disturb(cluster, shape, killed, () => done);
+    const [consumed] = await Promise.all([Promise.all(consuming), disturbing, producing]);
     const lines = files.flatMap((file) => Deno.readTextFileSync(file).trimEnd().split("\n"));
     consumed.forEach((part, at) => assertExact(part, CONSUMED[at], lines));
     figures = {
