@@ -36,9 +36,11 @@ Deno.test("a compacted topic keeps the last message of each key, though its lead
       { length: 6 * keys },
       (_, at) => `k${at % keys}:${at} ${"x".repeat(300)}`,
     );
-    const leader = await cluster.leader("t");
     const produced = produce(cluster, "t", lines);
-    await leader.process.line("stderr", /compacting.*partition=t\/0/);
+    const compacts = (line: string) => /compacting.*partition=t\/0/.test(line);
+    const leader = await eventually("a leader to compact", () => {
+      return cluster.brokers.find(({ process }) => process.lines("stderr").some(compacts));
+    });
     await leader.process.kill();
     cluster.restart(leader);
     await produced;

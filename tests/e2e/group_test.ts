@@ -6,6 +6,9 @@ import { sharedCluster } from "./shared_cluster.ts";
 
 const test = sharedCluster();
 
+/** A member that a busy machine keeps from its heartbeats for so long prints messages again. */
+const SHORT_SESSION = ["--session-timeout", "5s"];
+
 /** Messages in every partition alike: `count` lines for each. */
 async function produce(
   cluster: QueueCluster,
@@ -120,10 +123,9 @@ test("what a group cannot do is refused by name", async ({ cluster, topic, group
 test("a member that is killed (-9) loses its partitions when its session ends", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic, 4);
   await produce(cluster, topic, 4, 200);
-  const flags = ["--session-timeout", "2s"];
-  const victim = new GroupMember(cluster, topic, group, ...flags);
+  const victim = new GroupMember(cluster, topic, group, ...SHORT_SESSION);
   await settled(cluster, group, 1);
-  const other = new GroupMember(cluster, topic, group, ...flags);
+  const other = new GroupMember(cluster, topic, group);
   const both = await settled(cluster, group, 2);
   await eventually("everything to be printed", () => victim.count + other.count === 800 || null);
   await eventually("everything to be committed", async () => {
@@ -181,32 +183,31 @@ test("what lay in a broken pipe comes again, and what it has taken is said to be
 
 test("a member that was paused past its session cannot commit when it goes on", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic);
-  const flags = ["--session-timeout", "2s"];
-  const paused = new GroupMember(cluster, topic, group, ...flags);
+  const paused = new GroupMember(cluster, topic, group, ...SHORT_SESSION);
   await settled(cluster, group, 1);
   await produce(cluster, topic, 1, 100);
   await eventually("the messages to be printed", () => paused.count === 100 || null);
-  await sleep(1_500);
+  const committed = (offset: number) =>
+    eventually(`a commit of ${offset}`, async () => {
+      const { partitions } = await describeGroup(cluster, group);
+      return partitions[0].committed === offset || null;
+    });
+  await committed(100);
   await produce(cluster, topic, 1, 1);
   await eventually("the last message to be printed", () => paused.count === 101 || null);
   paused.process.signal("SIGSTOP");
-  const other = new GroupMember(cluster, topic, group, ...flags);
+  const other = new GroupMember(cluster, topic, group);
   await produce(cluster, topic, 1, 50);
   await eventually("the other to take over", () => {
     return other.printed.at(-1)?.offset === 150 || null;
   });
   const first = other.printed[0].offset;
   assert(first === 100 || first === 101, `it began at ${first}`);
-  const committed = () =>
-    eventually("a commit of everything", async () => {
-      const { partitions } = await describeGroup(cluster, group);
-      return partitions[0].committed === 151 || null;
-    });
-  await committed();
+  await committed(151);
   paused.process.signal("SIGCONT");
   await settled(cluster, group, 2);
   await sleep(1_500);
-  await committed();
+  await committed(151);
   await produce(cluster, topic, 1, 10);
   await eventually("the last messages to be printed", () => {
     return new Tally([paused, other]).distinct === 161 || null;

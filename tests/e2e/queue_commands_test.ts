@@ -164,6 +164,10 @@ test("produce says at once that a message was refused, and what it did on Ctrl-C
     return (await cluster.done(["consume", topic])).endsWith("three\n") || null;
   });
   await cluster.done(["topic", "delete", topic]);
+  // Brokers take messages until they have heard of it.
+  await eventually("the brokers to have deleted it", async () => {
+    return (await cluster.status()).tombstones === 0 || null;
+  });
   await refused.write("four\n");
   // Its input stays open, and no other line comes.
   assertEquals(await refused.status(), 1, refused.text("stderr"));

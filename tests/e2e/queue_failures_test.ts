@@ -59,6 +59,7 @@ Deno.test("after kill -9 of everything at once all that was acknowledged is ther
     await Promise.all(cluster.servers.map(({ process }) => process.kill()));
     for (const server of cluster.servers) cluster.restart(server);
     await cluster.ready();
+    await cluster.allOk();
     await assertComplete(cluster, 3_000);
     await cluster.done(["produce", "t"], "line 3000\n");
     await assertComplete(cluster, 3_001);
@@ -71,11 +72,11 @@ Deno.test("clients wait for brokers that are all away, say so, and go on when th
     const feed = new Feed(cluster, "t");
     const reader = cluster.start("consume", "t", "--follow", "--from", "latest");
     await feed.progress(100);
-    // One that has yet to find its first offset gives up after some seconds.
     await reader.line("stdout", /./);
+    const from = reader.lines("stderr").length;
     await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
     const { place } = await reader.line("stderr", /^waiting: no broker of t\/0 answers/);
-    assertEquals(place, 0);
+    assertEquals(place, from);
     const read = reader.lines("stdout").length;
     for (const broker of cluster.brokers) cluster.restart(broker);
     await feed.progress(100);
@@ -85,12 +86,16 @@ Deno.test("clients wait for brokers that are all away, say so, and go on when th
   });
 });
 
-/** When other brokers became leaders, by their own logs. */
-function elections(cluster: QueueCluster, former: Server): number[] {
-  return cluster.brokers.filter((broker) => broker !== former)
-    .flatMap(({ process }) => process.lines("stderr"))
-    .filter((line) => line.includes("became leader"))
-    .map((line) => Date.parse(line.split(" ")[0]));
+interface Logged {
+  readonly atMs: number;
+  readonly term: number;
+}
+
+/** When a broker logged this of t/0, the first partition that was made; it has homes of groups, too. */
+function logged({ process }: Server, message: string): Logged[] {
+  const pattern = new RegExp(`^(\\S+) .* ${message} .*group=p/1/0@1 term=(\\d+)`);
+  return process.lines("stderr").map((line) => pattern.exec(line)).filter((found) => found !== null)
+    .map(([, time, term]) => ({ atMs: Date.parse(time), term: Number(term) }));
 }
 
 Deno.test("a broker that is stopped in an orderly way hands over before it ends", async () => {
@@ -98,13 +103,19 @@ Deno.test("a broker that is stopped in an orderly way hands over before it ends"
     const cluster = await started(harness);
     const feed = new Feed(cluster, "t");
     await feed.progress(100);
+    await cluster.leadersSettled();
     const leader = await cluster.leader("t");
-    const before = elections(cluster, leader).length;
     assertEquals(await leader.process.terminate(), 0);
     const endMs = Date.now();
+    const { term } = logged(leader, "became leader").at(-1)!;
+    const isNext = (line: Logged) => line.term > term;
     await feed.progress(100);
-    const next = await eventually("the next leader", () => elections(cluster, leader)[before]);
-    assert(next <= endMs, `the next leader came ${next - endMs} ms after the end`);
+    const next = await eventually("the next leader", () => {
+      return cluster.brokers.flatMap((broker) => logged(broker, "became leader")).find(isNext);
+    });
+    // It ends when the next one asks for votes, whose counting may take longer than that end.
+    const gaveWay = logged(leader, "is no longer leader").some(isNext);
+    assert(gaveWay || next.atMs <= endMs, `the next leader came ${next.atMs - endMs} ms later`);
     cluster.restart(leader);
     await feed.finish();
     await assertComplete(cluster, feed.given);

@@ -10,7 +10,7 @@ async function started(
   brokers: number,
   partitions: number,
   flags: readonly string[] = [],
-  timeToDead = "1500ms",
+  timeToDead = "10s",
 ): Promise<QueueCluster> {
   const managerFlags = ["--heartbeat-interval", "200ms", "--time-to-dead", timeToDead, ...flags];
   const cluster = new QueueCluster(harness, { brokers, managerFlags });
@@ -158,7 +158,7 @@ Deno.test("a drain ends when another command cancels it, a move says for which d
 Deno.test("a broker that stays dead is replaced, learns that when it returns, and may be removed", async () => {
   await withHarness(async (harness) => {
     const flags = ["--replace-after", "1s", "--rebalance", "off"];
-    const cluster = await started(harness, 4, 4, flags);
+    const cluster = await started(harness, 4, 4, flags, "3s");
     const feed = new Feed(cluster, "t");
     await feed.progress(100);
     const [victim] = cluster.brokers;

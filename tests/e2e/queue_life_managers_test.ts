@@ -52,7 +52,9 @@ Deno.test("every manager is replaced, one dead and the leading one too, and brok
     const alone = await cluster.run(["cluster", "remove-manager", left[0].id]);
     assertEquals(alone.code, 1);
     assertStringIncludes(alone.stderr, "of the 2 voters that stay only 1 answer");
-    const removed = await cluster.done(["cluster", "remove-manager", leading.id]);
+    // It is refused where one that stays takes longer than an election timeout to answer.
+    const removal = ["cluster", "remove-manager", leading.id];
+    const removed = await eventually("the removal", () => cluster.done(removal));
     assertStringIncludes(removed, `${leading.id} is removed`);
     assertEquals((await cluster.status()).managers.length, 2);
   });

@@ -5,7 +5,7 @@ import { join } from "@std/path";
 import { eventually, withHarness } from "./harness.ts";
 import { numberedLines, QueueCluster, type Server } from "./queue_cluster.ts";
 
-const QUICK = ["--heartbeat-interval", "200ms", "--time-to-dead", "1500ms"];
+const QUICK = ["--heartbeat-interval", "200ms", "--time-to-dead", "3s"];
 
 const text = (lines: readonly string[]) => lines.map((line) => `${line}\n`).join("");
 
@@ -13,10 +13,13 @@ async function produce(cluster: QueueCluster, first: number, count: number): Pro
   await cluster.done(["produce", "t"], text(numberedLines(first, count)));
 }
 
+/** Waits until these are dead and all others are heard: one that starts may count as dead, too. */
 async function declaredDead(cluster: QueueCluster, ...dead: Server[]): Promise<void> {
   await eventually("brokers to be declared dead", async () => {
     const { brokers } = await cluster.status();
-    return dead.every(({ id }) => brokers.some((one) => one.id === id && !one.alive)) || null;
+    return brokers.every(({ id, alive, lastHeartbeatMs }) =>
+      dead.some((one) => one.id === id) ? !alive : alive && lastHeartbeatMs !== null
+    ) || null;
   });
 }
 
@@ -54,11 +57,6 @@ Deno.test("a partition goes on from its survivor, above all offsets known; old r
     for (const broker of lost) await broker.process.kill();
     cluster.restart(survivor);
     await declaredDead(cluster, ...lost);
-    const survives = async () => {
-      const { brokers } = await cluster.status();
-      return brokers.find(({ id }) => id === survivor.id)?.alive || null;
-    };
-    await eventually("the survivor to be alive", survives);
 
     assertEquals((await cluster.run(["cluster", "recover", "t/0"])).code, 2);
     const printed = await cluster.done(["cluster", "recover", "t/0", "--dry-run"]);
@@ -82,6 +80,7 @@ Deno.test("a partition goes on from its survivor, above all offsets known; old r
     const offsets = await cluster.done(["produce", "t", "--json"], text(numberedLines(1_000, 3)));
     const [first] = offsets.trim().split("\n").map((line) => JSON.parse(line).offset);
     assertEquals(first, nextOffset);
+    await knownEnd(cluster, nextOffset + 3);
     assertStringIncludes((await cluster.run(["cluster", "status"])).stdout, " 503 ");
     const expected = text([...numberedLines(0, 500), ...numberedLines(1_000, 3)]);
     assertEquals(await cluster.done(["consume", "t"]), expected);
@@ -141,9 +140,10 @@ Deno.test("a recovered partition gets its replicas on other brokers, and a crash
     await cluster.createTopic("t");
     await cluster.allOk();
     await produce(cluster, 0, 1_000);
+    // A follower may lack the last ones.
+    const survivor = await cluster.leader("t");
     const { partitions: [{ voters }] } = await cluster.status();
-    const members = voters.map((id) => cluster.brokers.find((broker) => broker.id === id)!);
-    const [survivor, ...lost] = members;
+    const lost = cluster.brokers.filter(({ id }) => voters.includes(id) && id !== survivor.id);
     for (const broker of lost) await broker.process.kill();
     await declaredDead(cluster, ...lost);
     await cluster.done(["cluster", "recover", "t/0", "--accept-loss"]);

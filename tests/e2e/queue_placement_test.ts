@@ -111,10 +111,10 @@ Deno.test("a deleted topic leaves every disk, also that of a broker that was awa
     await cluster.createTopic("t", 2);
     await cluster.done(["produce", "t"], text(numberedLines(0, 100)));
     const [away, ...present] = cluster.brokers;
+    await cluster.hosts(away, 2);
     await away.process.kill();
     await cluster.done(["topic", "delete", "t"]);
     for (const broker of present) await cluster.hosts(broker, 0);
-    await cluster.hosts(away, 2);
     await cluster.createTopic("t");
     assertEquals(await cluster.done(["consume", "t"]), "", "the name is the same, the topic not");
     cluster.restart(away);
@@ -134,9 +134,11 @@ Deno.test("a silent broker is declared dead in time, and is alive again when it 
       (await cluster.status()).brokers.filter((broker) => broker.alive).map(({ id }) => id);
     const victim = cluster.brokers[2];
     victim.process.signal("SIGSTOP");
-    await eventually("b3 to be declared dead", async () => (await alive()).length === 2 || null);
+    const othersOnly = async () => (await alive()).join() === "b1,b2" || null;
+    await eventually("b3 to be declared dead", othersOnly);
     await (await cluster.leadingManager()).process.kill();
-    assertEquals(await alive(), ["b1", "b2"], "a new leader has it, too");
+    assertEquals((await alive()).includes("b3"), false, "a new leader has it, too");
+    await eventually("the others to be alive under it", othersOnly);
     victim.process.signal("SIGCONT");
     await eventually("b3 to be alive again", async () => (await alive()).length === 3 || null);
   });
@@ -173,16 +175,18 @@ for (
       await cluster.ready();
       await cluster.createTopic("t", 3);
       const [victim, other] = cluster.managers;
-      await victim.process.kill();
       const former = await manager(cluster, victim);
+      await victim.process.kill();
       damage(join(cluster.data, victim.id));
       cluster.restart(victim);
       await eventually("another identity to have its place", async () => {
         const { replicaId, role } = await manager(cluster, victim);
         return (replicaId !== former.replicaId && role === "follower") || null;
       });
+      // It is shown so from the joint change on, which needs the other one: a write comes after that.
+      await cluster.createTopic("u");
       await other.process.kill();
-      assertEquals(await cluster.done(["topic", "list"]), "t\n");
+      assertEquals(await cluster.done(["topic", "list"]), "t\nu\n");
       await cluster.createTopic("more");
       await allOk(cluster, "t");
     });

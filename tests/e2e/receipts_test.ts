@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { withHarness } from "./harness.ts";
+import { eventually, withHarness } from "./harness.ts";
 import { numberedLines, QueueCluster } from "./queue_cluster.ts";
 
 Deno.test("receipts prove after a kill of all brokers that nothing acknowledged was lost", async () => {
@@ -14,10 +14,11 @@ Deno.test("receipts prove after a kill of all brokers that nothing acknowledged 
     await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
     for (const broker of cluster.brokers) cluster.restart(broker);
     await cluster.ready();
-    assertEquals(
-      await cluster.done(["verify", "--receipts", file]),
-      "0 of 5,000 lost, 0 changed\n",
-    );
+    const verified = await eventually("the partitions to have leaders", async () => {
+      const finished = await cluster.run(["verify", "--receipts", file]);
+      return finished.code === 3 ? null : finished;
+    });
+    assertEquals([verified.code, verified.stdout], [0, "0 of 5,000 lost, 0 changed\n"]);
 
     const [first, second, ...rest] = Deno.readTextFileSync(file).trimEnd().split("\n")
       .map((line) => JSON.parse(line));

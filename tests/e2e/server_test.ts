@@ -85,7 +85,8 @@ Deno.test("without the first of two servers, recover goes on from the copy of th
     servers.start(2, ...quick);
     cluster.bootstrap = addresses[1];
     await eventually("the first to be given up", async () => {
-      const { code, stdout } = await cluster.run(["cluster", "recover", "--accept-loss"]);
+      // By name: homes of groups that were made just now have no copy.
+      const { code, stdout } = await cluster.run(["cluster", "recover", "t/0", "--accept-loss"]);
       return code === 0 && stdout.includes("goes on in epoch 2") || null;
     });
     assertEquals(await cluster.done(["consume", "t"]), "kept\ncopied\n");
@@ -137,9 +138,12 @@ Deno.test("a server with three cores has a broker on each, started again alone; 
     const killed = pidOf();
     Deno.kill(killed, "SIGKILL");
     await first.line("stderr", /started again.*s-2/);
-    await eventually("another process", () => pidOf() !== killed || null);
+    // The file is empty for a moment.
+    const last = await eventually("another process", () => {
+      const pid = pidOf();
+      return pid > 0 && pid !== killed ? pid : null;
+    });
     await feed.progress(100);
-    const last = pidOf();
     await first.kill();
     await eventually("the end of its cores", () => !isRunning(last) || null);
     const fewer = servers.start(1, "--cores", "1");

@@ -2,7 +2,7 @@
 
 import { assert } from "@std/assert";
 import { assertComplete, Feed } from "./feed.ts";
-import { eventually, nowMs, sleep, withHarness } from "./harness.ts";
+import { nowMs, sleep, withHarness } from "./harness.ts";
 import { QueueCluster, type Server } from "./queue_cluster.ts";
 
 const ON_MS = 40;
@@ -28,10 +28,9 @@ async function starve({ process }: Server, untilMs: number): Promise<number> {
   return longer;
 }
 
-/** Leaders that have replaced others so far: the homes of groups get their first ones at any time. */
 function elections(cluster: QueueCluster): number {
   return cluster.servers.flatMap(({ process }) => process.lines("stderr"))
-    .filter((line) => line.includes("became leader") && !/\bterm=1\b/.test(line)).length;
+    .filter((line) => line.includes("became leader")).length;
 }
 
 Deno.test("servers that run 40 ms of each 400 ms keep their leaders, and nothing is lost", async () => {
@@ -41,11 +40,9 @@ Deno.test("servers that run 40 ms of each 400 ms keep their leaders, and nothing
     await cluster.createTopic("t");
     await cluster.createTopic("quiet", PARTITIONS);
     await cluster.allOk();
-    // Leaderships that go to the preferred brokers at the start are no elections under load.
-    await eventually("every partition to be led by its first replica", async () => {
-      const { partitions } = await cluster.status();
-      return partitions.every(({ leader, replicas }) => leader === replicas[0]) || null;
-    });
+    // First leaders, and those that hand over to the preferred brokers, are no elections under load.
+    await cluster.homesMade();
+    await cluster.leadersSettled();
     const feed = new Feed(cluster, "t");
     await feed.progress(100);
     const before = elections(cluster);

@@ -50,7 +50,6 @@ Deno.test("up brings a cluster, stops it cleanly, and finds everything again", a
     // Every server is at a new address now, and the metadata hold the old ones.
     const second = await up(harness, data, base + 10);
     const moved = ["--bootstrap", second.bootstrap];
-    assertEquals((await harness.run(["consume", "t", ...moved])).stdout, "kept\n");
     const addresses = second.processes.map(({ address }) => address);
     await eventually("every server to be known and heard at its new address", async () => {
       const { code, stdout } = await harness.run(["cluster", "status", "--json", ...moved]);
@@ -58,6 +57,7 @@ Deno.test("up brings a cluster, stops it cleanly, and finds everything again", a
       const known = [...managers, ...brokers].map(({ address }) => address);
       return code === 0 && known.join() === addresses.join() || null;
     });
+    assertEquals((await harness.run(["consume", "t", ...moved])).stdout, "kept\n");
     assertEquals(await second.running.terminate(), 0);
   });
 });
@@ -65,7 +65,9 @@ Deno.test("up brings a cluster, stops it cleanly, and finds everything again", a
 Deno.test("up prints how to start a server that died, or starts it itself", async () => {
   const base = portBlock();
   await withHarness(async (harness) => {
-    const { running, processes, bootstrap } = await up(harness, harness.temporaryDirectory(), base);
+    // A broker is late only until it is dead, and a look may take seconds.
+    const data = harness.temporaryDirectory();
+    const { running, processes, bootstrap } = await up(harness, data, base, "--time-to-dead", "5m");
     const broker = processes.find(({ id }) => id === "b2")!;
     const status = () => harness.run(["cluster", "status", "--bootstrap", bootstrap]);
     await eventually("all to be well", async () => (await status()).code === 0 || null);

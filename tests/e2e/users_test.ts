@@ -78,21 +78,20 @@ Deno.test("users do what they may on every server, also over HTTP, until a right
       return (code === 1 && stderr.includes("no right produce")) || null;
     });
     // Refusals are written to the log together, a second after the first.
-    const isRefusal = (one: string) => one.startsWith("shop: ") && one.endsWith("not_authorized");
-    const shown = await eventually("the refusals in the audit log", async () => {
-      const audit = ["cluster", "audit", "--last", "100", "--json", ...root];
-      const acts = (await cluster.done(audit)).trim().split("\n").map((line) => JSON.parse(line));
-      const lines = acts.map(({ who, from, act, outcome }) => {
-        assertEquals(/^127\.0\.0\.1:\d+$/.test(from), true, from);
-        return `${who}: ${act}: ${outcome}`;
-      });
-      return lines.some(isRefusal) ? lines : null;
-    });
     const expected = [
       "root: revoke shop produce ord*: done",
       "shop: manager.create_topic (admin web): not_authorized",
       "root: create topic web, partitions: 1: done",
     ];
-    assertEquals(expected.filter((line) => !shown.includes(line)), [], shown.join("\n"));
+    await eventually("the refusals in the audit log", async () => {
+      const audit = ["cluster", "audit", "--last", "100", "--json", ...root];
+      const acts = (await cluster.done(audit)).trim().split("\n").map((line) => JSON.parse(line));
+      const shown = acts.map(({ who, from, act, outcome }) => {
+        assertEquals(/^127\.0\.0\.1:\d+$/.test(from), true, from);
+        return `${who}: ${act}: ${outcome}`;
+      });
+      assertEquals(expected.filter((line) => !shown.includes(line)), [], shown.join("\n"));
+      return true;
+    });
   });
 });
