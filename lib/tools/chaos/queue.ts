@@ -10,9 +10,10 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Client, PartitionReader, Producer } from "../../queue/client/mod.ts";
+import { auditLog, type Sent } from "../check/log_audit.ts";
 import type { Recorder } from "../check/recorder.ts";
 import { counted } from "../cli/units.ts";
-import { auditLog, type Message } from "./queue_audit.ts";
+
 import { QueueServers } from "./queue_servers.ts";
 import { type Scene, Workers, type Workload } from "./workload.ts";
 
@@ -24,11 +25,15 @@ const LONGEST_BURST = 20;
 const FOLLOW_MS = 200;
 const CATCH_UP_MS = 30_000;
 
+interface Message {
+  readonly offset: number;
+  readonly value: string;
+}
+
 /** One partition: what was sent to it and what came of it. */
 class Partition {
   readonly key: string;
-  readonly sent = new Map<string, string[]>();
-  readonly acknowledged = new Map<string, number>();
+  readonly sent: Sent[] = [];
   /** An offset that was acknowledged, the latest to be. */
   latest: number | null = null;
 
@@ -36,9 +41,8 @@ class Partition {
     this.key = `${TOPIC}/${number}`;
   }
 
-  acknowledge(value: string, offset: number): void {
-    this.acknowledged.set(value, offset);
-    this.latest = offset;
+  get acknowledged(): number {
+    return this.sent.filter(({ outcome }) => outcome === "acknowledged").length;
   }
 
   reader(client: Client, from: number): PartitionReader {
@@ -50,16 +54,13 @@ class Partition {
 class Feeder {
   private producer: Producer | null = null;
   private count = 0;
-  private readonly sent: string[] = [];
 
   constructor(
     private readonly name: string,
     private readonly client: Client,
     private readonly history: Recorder,
     private readonly partition: Partition,
-  ) {
-    partition.sent.set(name, this.sent);
-  }
+  ) {}
 
   async burst(size: number): Promise<void> {
     const producer = this.producer ??= this.client.producer();
@@ -75,15 +76,18 @@ class Feeder {
 
   private async send(producer: Producer, value: string): Promise<boolean> {
     const { key, number: partition } = this.partition;
-    this.sent.push(value);
+    const sent: Sent = { producer: this.name, value, outcome: "waiting", offset: -1 };
+    this.partition.sent.push(sent);
     const open = this.history.invoke({ process: value, f: "append", key, value });
     try {
       const { offset } = await producer.send(TOPIC, { value, partition });
-      this.partition.acknowledge(value, offset);
+      sent.outcome = "acknowledged";
+      sent.offset = this.partition.latest = offset;
       open.ok(offset);
       return true;
     } catch (thrown) {
       const { outcomeUnknown, code } = toTrilogError(thrown);
+      sent.outcome = outcomeUnknown ? "unknown" : "refused";
       if (outcomeUnknown) open.info(code);
       else open.fail(code);
       return false;
@@ -156,7 +160,7 @@ export async function startQueue(scene: Scene): Promise<Workload> {
       for (const [at, partition] of partitions.entries()) {
         lines.push(await auditPartition(client, history, partition, followers[at]));
       }
-      const messages = partitions.reduce((sum, { acknowledged }) => sum + acknowledged.size, 0);
+      const messages = partitions.reduce((sum, { acknowledged }) => sum + acknowledged, 0);
       const claim = "no message is lost, doubled or out of order";
       return { claim, work: `${counted(messages, "message")} acknowledged`, lines };
     },
@@ -219,7 +223,8 @@ async function auditPartition(
   const log: Message[] = [];
   const reader = partition.reader(client, 0);
   while (reader.offset < end) log.push(...await readMessages(reader));
-  const problems = auditLog(log, { sent, acknowledged });
+  const values = new Map(log.map(({ offset, value }) => [offset, value]));
+  const problems = auditLog(values, sent, { ordersAll: true });
   if (problems.length > 0) {
     const state = `${problems.length} problems:\n${problems.slice(0, 20).join("\n")}`;
     throw new TrilogError("corrupt", `Cannot find in ${key} what was acknowledged: ${state}`);
@@ -233,8 +238,6 @@ async function auditPartition(
   for (const { offset, value } of log) {
     history.invoke({ process: "auditor", f: "read", key, value: offset }).ok(value);
   }
-  return `${key}: ${
-    counted(log.length, "message")
-  }, ${acknowledged.size} acknowledged; none lost, ` +
+  return `${key}: ${counted(log.length, "message")}, ${acknowledged} acknowledged; none lost, ` +
     "none twice, the order of each producer kept";
 }

@@ -8,19 +8,12 @@ import type { BatchHeader } from "../../queue/batch/batch_header.ts";
 import type { CommandOf } from "../../queue/partition/commands.ts";
 import type { FetchAnswer, Isolation, ProduceAnswer } from "../../queue/protocol/mod.ts";
 import type { Index } from "../../consensus/raft/types.ts";
+import { auditLog, type Sent } from "../check/log_audit.ts";
 import type { QueueReference } from "./queue_reference.ts";
 
-/** A message that a client gave to its producer. */
-export interface Sent {
-  readonly client: string;
-  /** Unique, and it names the partition. */
-  readonly value: string;
+export interface SentAfter extends Sent {
   /** The highest end of the partition that any client had seen when the message was sent. */
   readonly knownBefore: number;
-  /** Its offset, once it was acknowledged. */
-  offset: number | null;
-  /** Whether it was called certainly not sent. */
-  refused: boolean;
 }
 
 /** What one attempt at a batch was answered. */
@@ -47,7 +40,7 @@ export interface Position {
 
 /** What clients did with one partition. */
 export interface PartitionObservations {
-  readonly sent: Sent[];
+  readonly sent: SentAfter[];
   readonly answers: Produced[];
   readonly fetches: Fetch[];
   readonly positions: Position[];
@@ -71,7 +64,12 @@ export function auditObservations(
   reference: QueueReference,
   observed: PartitionObservations,
 ): void {
-  auditSent(reference, observed.sent);
+  const [problem] = auditLog(new Map(reference.values.entries()), observed.sent);
+  reference.demand(problem === undefined, problem);
+  for (const { value, outcome, offset, knownBefore } of observed.sent) {
+    const isEarly = outcome === "acknowledged" && offset < knownBefore;
+    reference.demand(!isEarly, `${value} at ${offset} was sent after ${knownBefore}`);
+  }
   for (const { header, answer } of observed.answers) {
     const batch = reference.batchOf(header);
     reference.demand(
@@ -86,30 +84,6 @@ export function auditObservations(
       right === offset,
       `${JSON.stringify(command)} got ${offset} instead of ${right}`,
     );
-  }
-}
-
-function auditSent(reference: QueueReference, sent: readonly Sent[]): void {
-  const places = new Map<string, number>();
-  const given = new Set(sent.map(({ value }) => value));
-  reference.values.forEach((value, offset) => {
-    reference.demand(given.has(value), `no client sent what is at ${offset} to this partition`);
-    reference.demand(!places.has(value), `${value} is at ${places.get(value)} and at ${offset}`);
-    places.set(value, offset);
-  });
-  /** The offset acknowledged last, by client. */
-  const last = new Map<string, number>();
-  for (const { client, value, knownBefore, offset, refused } of sent) {
-    const place = places.get(value);
-    if (refused) reference.demand(place === undefined, `${value} was refused and is at ${place}`);
-    if (offset === null) continue;
-    reference.demand(
-      place === offset,
-      `durability: ${value} was acknowledged at ${offset} and is at ${place}`,
-    );
-    reference.demand(offset >= knownBefore, `${value} at ${offset} was sent after ${knownBefore}`);
-    reference.demand(offset > (last.get(client) ?? -1), `${value} at ${offset} is out of order`);
-    last.set(client, offset);
   }
 }
 

@@ -26,7 +26,7 @@ import { type Route, Routing } from "../../queue/client/routing.ts";
 import { SimClock } from "./clock.ts";
 import { type ClientHabits, PATIENT } from "./options.ts";
 import type { SimProcess } from "./process.ts";
-import type { PartitionObservations } from "./queue_audit.ts";
+import type { PartitionObservations, SentAfter } from "./queue_audit.ts";
 import { keyedMessage } from "./queue_compaction.ts";
 import type { Reach, SimClient } from "./system.ts";
 import { drawGroup, happens } from "./workload.ts";
@@ -221,24 +221,22 @@ export class QueueClient implements SimClient {
     const value = `${this.process.name}-${this.messages}@${group}${
       "x".repeat(this.random.below(300))
     }`;
-    const sent = {
-      client: this.process.name,
-      value,
-      knownBefore: observed.knownEnd,
-      offset: null as number | null,
-      refused: false,
-    };
+    const producer = this.process.name;
+    const knownBefore = observed.knownEnd;
+    const sent: SentAfter = { producer, value, knownBefore, outcome: "waiting", offset: -1 };
     observed.sent.push(sent);
     this.underWay += 1;
     return new Promise((resolve) => {
       const message = this.isKeyed ? keyedMessage(value, this.messages) : { value: utf8(value) };
       this.producer.enqueue(TOPIC, { ...message, partition: group }, (error, delivered) => {
         this.underWay -= 1;
-        sent.refused = error !== null && !error.outcomeUnknown;
-        sent.offset = delivered?.offset ?? null;
-        if (delivered !== null) {
-          observed.knownEnd = Math.max(observed.knownEnd, delivered.offset + 1);
+        if (delivered === null) {
+          sent.outcome = error!.outcomeUnknown ? "unknown" : "refused";
+          return resolve(null);
         }
+        sent.outcome = "acknowledged";
+        sent.offset = delivered.offset;
+        observed.knownEnd = Math.max(observed.knownEnd, delivered.offset + 1);
         resolve(sent.offset);
       });
     });

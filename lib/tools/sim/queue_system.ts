@@ -97,7 +97,9 @@ export class QueueSystem implements system.System {
       observations.reduce((total, observed) => total + count(observed), 0);
     const noted = this.partitions.flatMap(({ watch }) => watch.inOrder());
     return {
-      acknowledged: sum(({ sent }) => sent.filter(({ offset }) => offset !== null).length),
+      acknowledged: sum(({ sent }) =>
+        sent.filter(({ outcome }) => outcome === "acknowledged").length
+      ),
       reads: sum(({ fetches }) => fetches.length),
       positions: sum(({ positions }) => positions.length),
       trims: noted.filter(({ command }) => command.kind === "trim").length,

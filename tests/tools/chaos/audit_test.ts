@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { Clients, type Request } from "../../../lib/tools/chaos/asking.ts";
 import { auditMoney, TOTAL_CENTS } from "../../../lib/tools/chaos/bank.ts";
-import { auditLog, type Message } from "../../../lib/tools/chaos/queue_audit.ts";
+
 import { demandEnough, demandOrder } from "../../../lib/tools/chaos/run.ts";
 import { Terminal } from "../../../lib/tools/chaos/terminal.ts";
 import { FAULT_NAMES, type FaultName, namesOf } from "../../../lib/tools/chaos/settings.ts";
@@ -25,39 +25,6 @@ Deno.test("money that is missing, or a debt, is found", () => {
   const inDebt = lookAt({ p1: "-1.00", p2: "5001.00" });
   assertThrows(() => auditMoney(inDebt, TOTAL_CENTS), Error, "or a debt");
   assertThrows(() => auditMoney([], TOTAL_CENTS), Error, "no client ever saw all accounts");
-});
-
-const SENT = new Map([["a", ["a1", "a2", "a3"]], ["b", ["b1"]]]);
-const ACKNOWLEDGED = new Map([["a1", 0], ["b1", 1], ["a2", 2]]);
-
-function logOf(...values: string[]): Message[] {
-  return values.map((value, offset) => ({ offset, value }));
-}
-
-function problemsOf(log: readonly Message[]): string[] {
-  return auditLog(log, { sent: SENT, acknowledged: ACKNOWLEDGED });
-}
-
-Deno.test("a log that holds what was acknowledged, and perhaps more that was sent, is right", () => {
-  assertEquals(problemsOf(logOf("a1", "b1", "a2")), []);
-  assertEquals(problemsOf(logOf("a1", "b1", "a2", "a3")), []);
-});
-
-Deno.test("a lost, doubled, moved, strange or overtaking message is found", () => {
-  assertEquals(problemsOf(logOf("a1", "b1")), [
-    "a2 was acknowledged at 2, where nothing is",
-  ]);
-  assertEquals(problemsOf(logOf("a1", "b1", "a2", "a2")), [
-    "a2 is there twice, again at 3",
-  ]);
-  assertEquals(problemsOf(logOf("a1", "b1", "a2", "c1")), ["c1 was never sent"]);
-  const gap = [...logOf("a1", "b1", "a2"), { offset: 4, value: "a3" }];
-  assertEquals(problemsOf(gap), ["offset 3 is missing: 4 is in its place"]);
-  assertEquals(problemsOf(logOf("a2", "b1", "a1")), [
-    "a1 was acknowledged at 0, where a2 is",
-    "a2 was acknowledged at 2, where a1 is",
-    "a2 overtook a message of its producer before it",
-  ]);
 });
 
 Deno.test("a run in which a fault was never felt, or hardly anything succeeded, does not count", () => {

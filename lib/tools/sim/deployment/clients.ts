@@ -112,22 +112,13 @@ export class ProducerProgram {
   async send(topic: string, partition?: number): Promise<SentMessage> {
     const { random, name } = this.environment;
     this.messages += 1;
-    const sent: SentMessage = {
-      producer: name,
-      number: this.messages,
-      topic,
-      value: `${name}-${this.messages}${"x".repeat(random.below(200))}`,
-      outcome: "waiting",
-      partition: -1,
-      offset: -1,
-      sentMs: this.deployment.scheduler.nowMs,
-    };
-    this.reference.sent.push(sent);
+    const value = `${name}-${this.messages}${"x".repeat(random.below(200))}`;
+    const sent = this.reference.noteSent(name, topic, value, this.deployment.scheduler.nowMs);
     this.underWay += 1;
     const key = random.chance(0.5) ? utf8(`k${random.below(5)}`) : null;
     const place = partition === undefined ? {} : { partition };
     try {
-      const delivered = await this.producer.send(topic, { key, value: utf8(sent.value), ...place });
+      const delivered = await this.producer.send(topic, { key, value: utf8(value), ...place });
       sent.partition = delivered.partition;
       sent.offset = delivered.offset;
       sent.outcome = "acknowledged";

@@ -67,14 +67,12 @@ export abstract class OtherClient {
       this.busy = true;
       const topic = random.pick(options.topics).name;
       this.messages += 1;
-      const value = `${name}-${this.messages}`;
-      const place = { partition: -1, offset: -1 };
-      const sent: SentMessage = {
-        ...{ producer: name, number: this.messages, topic, value, outcome: "waiting" },
-        ...place,
-        sentMs: scheduler.nowMs,
-      };
-      this.reference.sent.push(sent);
+      const sent = this.reference.noteSent(
+        name,
+        topic,
+        `${name}-${this.messages}`,
+        scheduler.nowMs,
+      );
       try {
         Object.assign(sent, await this.deliver(topic, sent), { outcome: "acknowledged" });
         this.acknowledged += 1;

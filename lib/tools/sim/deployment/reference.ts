@@ -3,20 +3,13 @@
  * partitions hold in the end.
  */
 
+import { auditLog, type Sent } from "../../check/log_audit.ts";
 import { BrokenInvariant } from "../oracle.ts";
 
-/** A message that was given to a producer. */
-export interface SentMessage {
-  readonly producer: string;
-  /** Counts the producer's messages. */
-  readonly number: number;
+export interface SentMessage extends Sent {
   readonly topic: string;
-  /** Occurs in no other message. */
-  readonly value: string;
-  /** What became of it; `unknown`: it may be there. */
-  outcome: "waiting" | "acknowledged" | "refused" | "unknown";
+  /** Of its acknowledgement. */
   partition: number;
-  offset: number;
   /** Virtual time at which it was given away. */
   readonly sentMs: number;
 }
@@ -41,6 +34,14 @@ export class Reference {
   private readonly handedOut = new Map<string, Map<number, string>>();
   private readonly recoveries = new Map<string, Recovery>();
   deliveries = 0;
+
+  /** Writes down a message that is given to a producer now. */
+  noteSent(producer: string, topic: string, value: string, sentMs: number): SentMessage {
+    const place = { partition: -1, offset: -1 };
+    const sent: SentMessage = { producer, topic, value, sentMs, outcome: "waiting", ...place };
+    this.sent.push(sent);
+    return sent;
+  }
 
   /** A partition goes on from a log that ends at `from`, whatever was acknowledged beyond. */
   noteRecovery(topic: string, partition: number, from: number, atMs: number): void {
@@ -98,48 +99,14 @@ export class Reference {
 
   /** Throws `BrokenInvariant` where a partition's content contradicts what clients were answered. */
   audit(topic: string, partition: number, content: PartitionContent): void {
-    const label = `${topic}/${partition}`;
-    const { startOffset, values } = content;
-    const demand = (holds: boolean, message: string) => {
-      if (!holds) throw new BrokenInvariant(`${label}: ${message}`);
-    };
-    const places = new Map<string, number>();
-    values.forEach((value, offset) => {
-      demand(!places.has(value), `${value} is at ${places.get(value)} and at ${offset}`);
-      places.set(value, offset);
+    const sent = this.sent.filter((one) =>
+      one.topic === topic && (one.outcome !== "acknowledged" || one.partition === partition)
+    );
+    const [problem] = auditLog(content.values, sent, {
+      mayBeGone: ({ offset, sentMs }) =>
+        offset < content.startOffset || this.mayBeLost(topic, partition, offset, sentMs),
     });
-    const lastNumbers = new Map<string, number>();
-    const byValue = new Map(this.sent.map((sent) => [sent.value, sent]));
-    for (const [value, offset] of places) {
-      const sent = byValue.get(value);
-      demand(sent !== undefined && sent.topic === topic, `${value} at ${offset} was never sent`);
-      demand(sent!.outcome !== "refused", `${value} at ${offset} was refused`);
-      // What was given up may have been stored later than what was sent after it.
-      if (sent!.outcome !== "acknowledged") continue;
-      const last = lastNumbers.get(sent!.producer) ?? 0;
-      demand(sent!.number > last, `${value} at ${offset} is out of its producer's order`);
-      lastNumbers.set(sent!.producer, sent!.number);
-    }
-    // Offsets are not given out again after a recovery, also where they are lost.
-    const taken = new Map<number, string>();
-    for (const sent of this.sent) {
-      if (sent.topic !== topic || sent.outcome !== "acknowledged") continue;
-      const there = places.get(sent.value);
-      if (sent.partition === partition) {
-        const other = taken.get(sent.offset);
-        demand(other === undefined, `${sent.value} and ${other} both got offset ${sent.offset}`);
-        taken.set(sent.offset, sent.value);
-      }
-      if (sent.partition !== partition) {
-        demand(there === undefined, `${sent.value} was acknowledged in ${sent.partition}`);
-      } else if (sent.offset >= startOffset) {
-        if (this.mayBeLost(topic, partition, sent.offset, sent.sentMs)) continue;
-        demand(
-          there === sent.offset,
-          `${sent.value} was acknowledged at ${sent.offset} and is at ${there ?? "no offset"}`,
-        );
-      }
-    }
+    if (problem !== undefined) throw new BrokenInvariant(`${topic}/${partition}: ${problem}`);
     this.auditHandedOut(topic, partition, content);
   }
 

@@ -5,7 +5,6 @@ import { BrokenInvariant } from "../../../../lib/tools/sim/oracle.ts";
 function sent(number: number, more: Partial<SentMessage> = {}): SentMessage {
   return {
     producer: "p1",
-    number,
     topic: "t",
     value: `p1-${number}`,
     outcome: "acknowledged",
