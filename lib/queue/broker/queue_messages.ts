@@ -3,10 +3,11 @@
 import { utf8 } from "../../base/bytes.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { mixOf } from "../../base/mix.ts";
-import { type BatchRecord, endOffsetOf, recordsOf } from "../batch/batch_reader.ts";
+import { type BatchRecord, endOffsetOf } from "../batch/batch_reader.ts";
 import type { Client } from "../client/client.ts";
 import { sendOneMessage } from "../client/one_message.ts";
-import { fetchMethod, type Place } from "../protocol/mod.ts";
+import { PartitionReads, recordsFrom } from "../client/partition_reads.ts";
+import type { Place } from "../protocol/mod.ts";
 import type { Part } from "../groups/lane_supply.ts";
 import type { Lane } from "../groups/machine.ts";
 import type { Messages } from "../groups/messages.ts";
@@ -29,32 +30,24 @@ export class QueueMessages implements Messages {
     return this.queue.offset(topic, partition, at);
   }
 
-  async read({ topic, partition, groupId }: Place, offset: number): Promise<Part> {
-    const { queue } = this;
-    const request = {
-      offset,
-      maxBytes: READ_BYTES,
-      minBytes: 1,
-      maxWaitMs: READ_WAIT_MS,
-      isolation: "committed",
-    } as const;
-    const bounds = { deadlineMs: REQUEST_MS, pin: { groupId } };
+  async read(place: Place, offset: number): Promise<Part> {
+    const bounds = () => ({ deadlineMs: REQUEST_MS, pin: { groupId: place.groupId } });
+    const reads = new PartitionReads(this.queue, place, bounds);
     try {
-      const fetched = await queue.partitionRequest(topic, partition, fetchMethod, request, bounds);
-      const records = fetched.batches.flatMap((batch) => [...recordsOf(batch)])
-        .filter((record) => record.offset >= offset);
+      const fetched = await reads.fetch(offset, READ_BYTES, { maxWaitMs: READ_WAIT_MS });
+      const records = recordsFrom(fetched, offset);
       const last = fetched.batches.at(-1);
       // A compaction has left nothing there.
       if (records.length === 0 && last !== undefined) {
-        return await this.read({ topic, partition, groupId }, endOffsetOf(last));
+        return await this.read(place, endOffsetOf(last));
       }
       return { records, startOffset: fetched.startOffset, endOffset: fetched.endOffset };
     } catch (thrown) {
       if (toTrilogError(thrown).code !== "offset_out_of_range") throw thrown;
       // Retention has been quicker than the group.
-      const startOffset = await queue.offset(topic, partition, "earliest");
+      const startOffset = await this.offset(place, "earliest");
       if (startOffset <= offset) throw thrown;
-      return await this.read({ topic, partition, groupId }, startOffset);
+      return await this.read(place, startOffset);
     }
   }
 

@@ -31,13 +31,9 @@ import { Producer } from "./producer.ts";
 import type { ProducerOptions } from "./producer_options.ts";
 import { PartitionReader, type ReaderOptions } from "./partition_reader.ts";
 import { askMethod, judgeFor } from "../protocol/calls.ts";
-import {
-  type ClusterMetadata,
-  HOMES_TOPIC,
-  listOffsetsMethod,
-  type TopicMetadata,
-} from "../protocol/mod.ts";
+import { type ClusterMetadata, HOMES_TOPIC, type TopicMetadata } from "../protocol/mod.ts";
 import type { Method } from "../protocol/method.ts";
+import { PartitionReads } from "./partition_reads.ts";
 import { noSuchPartition, type Route, ROUTE_PAUSE_MS, Routing } from "./routing.ts";
 import type { Transaction } from "./transaction.ts";
 import { type TransactionOptions, Transactions } from "./transactions.ts";
@@ -251,22 +247,14 @@ export class Client {
   }
 
   /** The partition's first offset, its end, or the first message at or after a time. */
-  async offset(
+  offset(
     topic: string,
     partition: number,
     at: "earliest" | "latest" | "time",
     timeMs = 0,
   ): Promise<number> {
-    const request = { at, timeMs };
-    const bounds = { deadlineMs: REQUEST_MS };
-    const { offset } = await this.partitionRequest(
-      topic,
-      partition,
-      listOffsetsMethod,
-      request,
-      bounds,
-    );
-    return offset;
+    const bounds = () => ({ deadlineMs: REQUEST_MS });
+    return new PartitionReads(this, { topic, partition }, bounds).offset(at, timeMs);
   }
 
   /**

@@ -6,10 +6,11 @@
 import { type ErrorCode, toTrilogError } from "../../base/errors.ts";
 import { readBatchHeader } from "../batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../batch/batch_reader.ts";
-import type { PartitionPin, PartitionRequest, PartitionRequests } from "./access.ts";
+import type { PartitionPin, PartitionRequests } from "./access.ts";
 import { type Message, messageOf } from "./message.ts";
 import { choiceOption, wholeOption } from "./options.ts";
-import { type FetchAnswer, fetchMethod, listOffsetsMethod, type Method } from "../protocol/mod.ts";
+import type { FetchAnswer } from "../protocol/mod.ts";
+import { PartitionReads } from "./partition_reads.ts";
 
 /** Where and how to read; all but `from` have defaults. */
 export interface ReaderOptions {
@@ -90,7 +91,7 @@ export class PartitionReader implements AsyncIterable<Message> {
   /** Goes on at another offset. */
   seek(offset: number): void {
     this.position = wholeOption("offset", offset, 0);
-    this.drop();
+    this.ahead = null;
   }
 
   /**
@@ -143,7 +144,7 @@ export class PartitionReader implements AsyncIterable<Message> {
       if (at === null) throw thrown;
       // Until the new topic has answered, this reads the old one: the next call tries again.
       const pin = code === "topic_replaced" ? { groupId: null } : this.pin;
-      const { offset } = await this.request(listOffsetsMethod, { at, timeMs: 0 }, 0, pin);
+      const offset = await this.reads(0, pin).offset(at);
       this.pin.groupId = pin.groupId;
       if (this.position === asked) this.position = offset;
       return { batches: [], startOffset: offset, endOffset: offset };
@@ -172,28 +173,16 @@ export class PartitionReader implements AsyncIterable<Message> {
     this.ahead.catch(() => {});
   }
 
-  /** Forgets what was asked for ahead. */
-  private drop(): void {
-    this.ahead = null;
-  }
-
   /** One request, repeated until a broker has answered. */
   private async fetch(offset: number): Promise<FetchAnswer> {
     const { maxBytes = MAX_BYTES, maxWaitMs = MAX_WAIT_MS } = this.options;
-    const request = { offset, maxBytes, minBytes: 1, maxWaitMs, isolation: "committed" as const };
-    return await this.request(fetchMethod, request, maxWaitMs);
+    return await this.reads(maxWaitMs).fetch(offset, maxBytes, { maxWaitMs });
   }
 
-  /** One request, repeated until a broker has answered or the patience is over. */
-  private async request<Request extends PartitionRequest, Answer>(
-    method: Method<Request, Answer>,
-    request: Omit<Request, keyof PartitionRequest>,
-    extraMs = 0,
-    pin = this.pin,
-  ): Promise<Answer> {
+  /** Requests that are repeated until a broker has answered or the patience is over. */
+  private reads(extraMs: number, pin = this.pin): PartitionReads {
     const { patienceMs = PATIENCE_MS, signal } = this.options;
-    const { topic, partition } = this;
     const bounds = { deadlineMs: patienceMs + extraMs, signal, pin };
-    return await this.client.partitionRequest(topic, partition, method, request, bounds);
+    return new PartitionReads(this.client, this, () => bounds);
   }
 }

@@ -6,10 +6,8 @@ import {
   deadJobsMethod,
   deleteWorkMethod,
   describeWorkMethod,
-  fetchMethod,
   HOMES,
   HOMES_TOPIC,
-  listOffsetsMethod,
   listWorkMethod,
   type Method,
   openHomesMethod,
@@ -23,13 +21,14 @@ import {
   type WorkSettings,
   type WorkSummary,
 } from "../protocol/mod.ts";
-import { recordsOf } from "../batch/batch_reader.ts";
 import type { PartitionRequest } from "./access.ts";
 import type { Client } from "./client.ts";
 import { lossesFrom, type ResetTarget, resetTargets } from "./group_offsets.ts";
 import { homeOf } from "./homes.ts";
+import { PartitionReads, recordsFrom } from "./partition_reads.ts";
 
 const REQUEST_MS = 5_000;
+const bounds = () => ({ deadlineMs: REQUEST_MS });
 
 /** What reaches the homes of groups, and their topics. */
 type Reach = Pick<Client, "partitionRequest">;
@@ -62,11 +61,7 @@ export async function describeWork(client: Reach, group: string): Promise<Descri
   const found = await orNone(ask(client, homeOf(group), describeWorkMethod, { group }));
   if (found === null) return null;
   const lanes = await Promise.all(found.lanes.map(async (lane): Promise<LanePosition> => {
-    const { topic, partition } = lane;
-    const request = { at: "latest", timeMs: 0 } as const;
-    const bounds = { deadlineMs: REQUEST_MS };
-    const latest = client.partitionRequest(topic, partition, listOffsetsMethod, request, bounds);
-    const { offset: end } = await latest;
+    const end = await new PartitionReads(client, lane, bounds).offset("latest");
     const unseen = await messagesBetween(client, lane, end);
     return { ...lane, end, open: unseen + lane.waiting + lane.delayed + lane.taken };
   }));
@@ -101,14 +96,10 @@ async function messagesBetween(
 /** When the oldest message was sent that a group has not done, since 1970; null: none is open. */
 export async function oldestAtMs(client: Reach, { lanes }: DescribedWork): Promise<number | null> {
   const open = lanes.filter((lane) => lane.open > 0);
-  const times = await Promise.all(open.map(async ({ topic, partition, oldestOpen: first }) => {
-    const some = { offset: first, maxBytes: 1, minBytes: 1, maxWaitMs: 0 };
-    const request = { ...some, isolation: "committed" } as const;
-    const bounds = { deadlineMs: REQUEST_MS };
+  const times = await Promise.all(open.map(async (lane) => {
     try {
-      const part = await client.partitionRequest(topic, partition, fetchMethod, request, bounds);
-      const records = part.batches.flatMap((batch) => [...recordsOf(batch)]);
-      return records.find(({ offset }) => offset >= first)?.timestampMs ?? Infinity;
+      const part = await new PartitionReads(client, lane, bounds).fetch(lane.oldestOpen, 1);
+      return recordsFrom(part, lane.oldestOpen).at(0)?.timestampMs ?? Infinity;
     } catch (thrown) {
       // Retention may have taken it.
       if (toTrilogError(thrown).code === "offset_out_of_range") return Infinity;
@@ -204,8 +195,7 @@ function ask<Request extends PartitionRequest, Answer>(
   method: Method<Request, Answer>,
   request: Omit<Request, keyof PartitionRequest>,
 ): Promise<Answer> {
-  const bounds = { deadlineMs: REQUEST_MS };
-  return client.partitionRequest(HOMES_TOPIC, home, method, request, bounds);
+  return client.partitionRequest(HOMES_TOPIC, home, method, request, bounds());
 }
 
 /** Null where the group does not exist, or no work group ever did. */

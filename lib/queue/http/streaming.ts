@@ -2,7 +2,7 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { type Fetched, PartitionReader } from "../client/partition_reader.ts";
-import { listOffsetsMethod } from "../protocol/mod.ts";
+import { PartitionReads } from "../client/partition_reads.ts";
 import { recordFields } from "./consuming.ts";
 import { type Exchange, type Queue, type Route, topicOf } from "./exchange.ts";
 import type { HttpAnswer } from "./message.ts";
@@ -31,16 +31,14 @@ async function stream(queue: Queue, exchange: Exchange): Promise<HttpAnswer> {
   }
   const known = positionsIn(String(exchange.headers["last-event-id"] ?? ""));
   const { partitions } = await queue.topic(topic);
+  const bounds = () => ({ deadlineMs: exchange.leftMs(), signal: exchange.signal });
   const positions: Positions = new Map(
     await Promise.all(partitions.map(async ({ partition }): Promise<[number, number]> => {
       const offset = known.get(partition);
       if (offset !== undefined) return [partition, offset];
+      const reads = new PartitionReads(queue, { topic, partition }, bounds);
       // A partition that is new since then is read from its first message.
-      const request = { at: known.size > 0 ? "earliest" : from, timeMs: 0 } as const;
-      const bounds = { deadlineMs: exchange.leftMs(), signal: exchange.signal };
-      const found = await queue
-        .partitionRequest(topic, partition, listOffsetsMethod, request, bounds);
-      return [partition, found.offset];
+      return [partition, await reads.offset(known.size > 0 ? "earliest" : from)];
     })),
   );
   const headers = { "content-type": "text/event-stream" };

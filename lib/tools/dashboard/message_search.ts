@@ -1,11 +1,13 @@
 /** The messages with a key: a part of the log for each request, so that the page shows how far it is. */
 
+import { equalBytes } from "../../base/bytes.ts";
+import type { Clock } from "../../base/clock.ts";
 import { TurnBudget } from "../../base/turn_budget.ts";
 import { endOffsetOf, mostRecordBytes, recordsOf } from "../../queue/batch/batch_reader.ts";
 import { partitionOfKey } from "../../queue/batch/murmur2.ts";
-import type { Exchange, Queue, Route } from "../../queue/http/exchange.ts";
+import { PartitionReads } from "../../queue/client/partition_reads.ts";
+import type { Queue, Route } from "../../queue/http/exchange.ts";
 import { type Json, success } from "../../queue/http/message.ts";
-import { fetchMethod, listOffsetsMethod } from "../../queue/protocol/mod.ts";
 import { shownRecord } from "./messages.ts";
 
 const MOST_FOUND = 100;
@@ -24,14 +26,18 @@ export function searchRoute(queue: Queue): Route {
   return {
     method: "GET",
     path: "/dashboard/search",
-    async run(exchange) {
-      const { parameters } = exchange;
+    async run({ parameters, leftMs, signal }) {
       const topic = parameters.text("topic");
       const key = new TextEncoder().encode(parameters.text("key"));
       const { length } = (await queue.topic(topic)).partitions;
       const partition = parameters.optionalWhole("partition") ?? partitionOfKey(key, length);
-      const search = new Search(queue, topic, partition, key, budget);
-      await search.run(parameters.optionalWhole("from") ?? 0, exchange);
+      const bounds = () => ({ deadlineMs: leftMs(), signal });
+      const search = new Search(
+        new PartitionReads(queue, { topic, partition }, bounds),
+        key,
+        budget,
+      );
+      await search.run(parameters.optionalWhole("from") ?? 0, queue.clock);
       const { start, end, next, messages } = search;
       return success({ partition, start, end, next, messages });
     },
@@ -46,37 +52,18 @@ class Search {
   readonly messages: Json[] = [];
 
   constructor(
-    private readonly queue: Queue,
-    private readonly topic: string,
-    private readonly partition: number,
+    private readonly reads: PartitionReads,
     private readonly key: Uint8Array,
     private readonly budget: TurnBudget,
   ) {}
 
-  async run(from: number, { leftMs, signal }: Pick<Exchange, "leftMs" | "signal">): Promise<void> {
-    const { queue, topic, partition } = this;
-    const endMs = queue.clock.monotonicMs() + PART_MS;
-    const hasTime = () => queue.clock.monotonicMs() < endMs && this.messages.length < MOST_FOUND;
-    const bounds = () => ({ deadlineMs: leftMs(), signal });
-    const first = { at: "earliest", timeMs: 0 } as const;
-    const { offset } = await queue.partitionRequest(
-      topic,
-      partition,
-      listOffsetsMethod,
-      first,
-      bounds(),
-    );
-    this.start = offset;
-    this.next = Math.max(offset, from);
+  async run(from: number, clock: Clock): Promise<void> {
+    const endMs = clock.monotonicMs() + PART_MS;
+    const hasTime = () => clock.monotonicMs() < endMs && this.messages.length < MOST_FOUND;
+    this.start = await this.reads.offset("earliest");
+    this.next = Math.max(this.start, from);
     do {
-      const request = {
-        offset: this.next,
-        maxBytes: FETCH_BYTES,
-        minBytes: 0,
-        maxWaitMs: 0,
-        isolation: "committed" as const,
-      };
-      const answer = await queue.partitionRequest(topic, partition, fetchMethod, request, bounds());
+      const answer = await this.reads.fetch(this.next, FETCH_BYTES);
       this.end = answer.endOffset;
       if (answer.batches.length === 0) this.next = this.end;
       for (const batch of answer.batches) {
@@ -91,14 +78,9 @@ class Search {
     if (this.budget.isSpent) await this.budget.room();
     this.budget.take(mostRecordBytes(batch));
     for (const record of recordsOf(batch)) {
-      const isWanted = record.offset >= this.next && isSame(record.key, this.key);
-      if (isWanted) this.messages.push(shownRecord(record));
+      const hasKey = record.key !== null && equalBytes(record.key, this.key);
+      if (hasKey && record.offset >= this.next) this.messages.push(shownRecord(record));
     }
     this.next = endOffsetOf(batch);
   }
-}
-
-function isSame(left: Uint8Array | null, right: Uint8Array): boolean {
-  return left !== null && left.length === right.length &&
-    left.every((byte, at) => byte === right[at]);
 }

@@ -1,9 +1,9 @@
 /** Messages of one partition for the page's browser: a few at a time, long values cut. */
 
 import { type BatchRecord, endOffsetOf, recordsOf } from "../../queue/batch/batch_reader.ts";
+import { PartitionReads } from "../../queue/client/partition_reads.ts";
 import type { Queue, Route } from "../../queue/http/exchange.ts";
 import { type Json, success } from "../../queue/http/message.ts";
-import { fetchMethod, listOffsetsMethod } from "../../queue/protocol/mod.ts";
 
 const MOST_MESSAGES = 100;
 const FETCH_BYTES = 256 * 1024;
@@ -23,38 +23,16 @@ export function messagesRoute(queue: Queue): Route {
       const partition = parameters.whole("partition");
       const timeMs = parameters.optionalTime("time");
       const last = parameters.optionalWhole("last");
-      const list = async (at: "earliest" | "latest" | "time") => {
-        const request = { at, timeMs: at === "time" ? timeMs! : 0 };
-        const { offset } = await queue.partitionRequest(
-          topic,
-          partition,
-          listOffsetsMethod,
-          request,
-          { deadlineMs: leftMs(), signal },
-        );
-        return offset;
-      };
-      const earliest = await list("earliest");
+      const bounds = () => ({ deadlineMs: leftMs(), signal });
+      const reads = new PartitionReads(queue, { topic, partition }, bounds);
+      const earliest = await reads.offset("earliest");
       const wanted = timeMs !== null
-        ? await list("time")
+        ? await reads.offset("time", timeMs)
         : last !== null
-        ? await list("latest") - last
+        ? await reads.offset("latest") - last
         : parameters.optionalWhole("from") ?? 0;
       const offset = Math.max(earliest, wanted);
-      const request = {
-        offset,
-        maxBytes: FETCH_BYTES,
-        minBytes: 0,
-        maxWaitMs: 0,
-        isolation: "committed" as const,
-      };
-      const { batches, startOffset, endOffset } = await queue.partitionRequest(
-        topic,
-        partition,
-        fetchMethod,
-        request,
-        { deadlineMs: leftMs(), signal },
-      );
+      const { batches, startOffset, endOffset } = await reads.fetch(offset, FETCH_BYTES);
       const messages: Json[] = [];
       let next = offset;
       for (const batch of batches) {

@@ -10,10 +10,10 @@ import { counted } from "../cli/units.ts";
 import type { Terminal } from "../cli/terminal.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { groupPositions } from "../../queue/client/group_offsets.ts";
+import { PartitionReads } from "../../queue/client/partition_reads.ts";
 import { type SavedWork, saveWork, workGroups } from "../../queue/client/work_groups.ts";
 import {
   describeGroupMethod,
-  fetchMethod,
   listGroupsMethod,
   type TopicMetadata,
   type TopicOption,
@@ -203,8 +203,9 @@ async function copyPartition(
 ): Promise<void> {
   const endOffset = await client.offset(topic, partition, "latest");
   const startOffset = await client.offset(topic, partition, "earliest");
+  const reads = new PartitionReads(client, { topic, partition }, () => ({ deadlineMs: FETCH_MS }));
   for (let next = startOffset; next < endOffset;) {
-    const batches = await fetchFrom(client, topic, partition, next);
+    const batches = await fetchFrom(reads, next);
     if (batches === null) {
       next = await client.offset(topic, partition, "earliest");
       continue;
@@ -224,18 +225,11 @@ async function copyPartition(
 
 /** Stored batches from `offset` on; null where retention has just dropped them. */
 async function fetchFrom(
-  client: PartitionSource,
-  topic: string,
-  partition: number,
+  reads: PartitionReads,
   offset: number,
 ): Promise<readonly Uint8Array[] | null> {
-  const isolation = "linearizable" as const;
-  const request = { offset, maxBytes: FETCH_BYTES, minBytes: 1, maxWaitMs: 0, isolation };
   try {
-    const answer = await client.partitionRequest(topic, partition, fetchMethod, request, {
-      deadlineMs: FETCH_MS,
-    });
-    return answer.batches;
+    return (await reads.fetch(offset, FETCH_BYTES, { isolation: "linearizable" })).batches;
   } catch (thrown) {
     const error = toTrilogError(thrown);
     if (error.code === "offset_out_of_range") return null;

@@ -3,12 +3,8 @@
 import { toTrilogError } from "../../base/errors.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
 import type { Client } from "../../queue/client/client.ts";
-import {
-  compactedMethod,
-  fetchMethod,
-  isUntilDone,
-  lostOffsetsMethod,
-} from "../../queue/protocol/mod.ts";
+import { PartitionReads } from "../../queue/client/partition_reads.ts";
+import { compactedMethod, isUntilDone, lostOffsetsMethod } from "../../queue/protocol/mod.ts";
 import { optionsByTopic } from "../operations/backup.ts";
 
 const BOUNDS = { deadlineMs: 10_000 };
@@ -44,10 +40,9 @@ export function topicsOf(client: Client): Topics {
 
 /** Whether an offset is given out: behind an open transaction its message has to be waited for. */
 function holds(client: Client, topic: string, partition: number, offset: number): Promise<boolean> {
-  const nothing = { maxBytes: 1, minBytes: 0, maxWaitMs: 0, isolation: "committed" } as const;
-  const request = { offset: offset + 1, ...nothing };
-  return client.partitionRequest(topic, partition, fetchMethod, request, BOUNDS)
-    .then(() => true).catch(upon(["offset_out_of_range"], false)).catch(whereGone(false));
+  return new PartitionReads(client, { topic, partition }, () => BOUNDS).fetch(offset + 1, 1).then(
+    () => true,
+  ).catch(upon(["offset_out_of_range"], false)).catch(whereGone(false));
 }
 
 async function droppedIn(client: Client, topic: string, partition: number) {

@@ -5,12 +5,12 @@ import { type BatchHeader, NO_PRODUCER, readBatchHeader } from "../../queue/batc
 import { type BatchRecord, recordsOf } from "../../queue/batch/batch_reader.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { homeOf } from "../../queue/client/homes.ts";
+import { PartitionReads } from "../../queue/client/partition_reads.ts";
 import { saveWork, workGroups } from "../../queue/client/work_groups.ts";
 import {
   type AnswerOf,
   committedOffsetMethod,
   describeGroupMethod,
-  fetchMethod,
   HOMES_TOPIC,
   listGroupsMethod,
   metadataMethod,
@@ -96,11 +96,12 @@ async function readMessage(
   client: Client,
   { topic, partition, offset }: Place,
 ): Promise<{ readonly record: BatchRecord; readonly header: BatchHeader }> {
-  const wanted = { minBytes: 0, maxWaitMs: 0, isolation: "linearizable" } as const;
-  const request = { offset, maxBytes: 1, ...wanted };
-  const answer = await client.partitionRequest(topic, partition, fetchMethod, request, {
-    deadlineMs: REQUEST_MS,
-  });
+  const reads = new PartitionReads(
+    client,
+    { topic, partition },
+    () => ({ deadlineMs: REQUEST_MS }),
+  );
+  const answer = await reads.fetch(offset, 1, { isolation: "linearizable" });
   for (const batch of answer.batches) {
     for (const record of recordsOf(batch)) {
       if (record.offset === offset) return { record, header: readBatchHeader(batch) };

@@ -3,11 +3,11 @@
 import { utf8 } from "../../../base/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
+import { PartitionReads } from "../../client/partition_reads.ts";
 import {
   HOMES_SINCE,
   kafkaHeartbeatMethod,
   keepOffsetMethod,
-  listOffsetsMethod,
   type RequestOf,
   reserveGenerationMethod,
 } from "../../protocol/mod.ts";
@@ -212,11 +212,8 @@ async function keep(
   try {
     let { offset } = kept;
     if (offset === EARLIEST) {
-      const start = { at: "earliest", timeMs: 0 } as const;
-      const answer = queue.partitionRequest(topic, partition, listOffsetsMethod, start, {
-        deadlineMs: REQUEST_MS,
-      });
-      ({ offset } = await answer);
+      const bounds = () => ({ deadlineMs: REQUEST_MS });
+      offset = await new PartitionReads(queue, { topic, partition }, bounds).offset("earliest");
     }
     const request = { group, generation, born, ...kept, offset, member };
     await queue.partitionRequest(topic, partition, keepOffsetMethod, request, {
