@@ -17,10 +17,14 @@ import type { HostedSystem, Reach } from "./system.ts";
 /** A node's process ended by itself, and not because of an injected fault. */
 export class NodeCrash extends Error {
   override readonly name = "NodeCrash";
+
+  constructor(machine: string, error: unknown) {
+    super(`${machine} ended: ${error instanceof Error ? error.stack ?? error.message : error}`);
+  }
 }
 
 /** Longest and shortest time until a node that ended by itself is started again. */
-const RESTART_MS = [20, 400] as const;
+export const RESTART_MS = [20, 400] as const;
 
 export class Cluster implements World, Reach {
   readonly network: SimNetwork;
@@ -227,10 +231,9 @@ export class Cluster implements World, Reach {
 
   private stopped(node: SimNode, error: unknown): void {
     node.stop("kill");
-    const [low, high] = RESTART_MS;
-    const againMs = this.random.between(low, high);
+    const againMs = this.random.between(...RESTART_MS);
     if (!(error instanceof TrilogError)) {
-      this.failure ??= new NodeCrash(`${node.name} ended: ${describe(error)}`);
+      this.failure ??= new NodeCrash(node.name, error);
     } else if (error.code === "disk_failed" || error.code === "disk_full") {
       this.count(`ended by ${error.code}`);
       this.restartLater(node, againMs);
@@ -244,7 +247,7 @@ export class Cluster implements World, Reach {
       this.count("divergence left to the operator");
       for (const other of this.nodes) if (other.hasDiverged()) this.rebuild(other, againMs);
       this.restartLater(node, againMs);
-    } else this.failure ??= new NodeCrash(`${node.name} ended: ${describe(error)}`);
+    } else this.failure ??= new NodeCrash(node.name, error);
   }
 
   private checkTouched(): void {
@@ -262,8 +265,4 @@ export class Cluster implements World, Reach {
   count(event: string): void {
     this.events.set(event, (this.events.get(event) ?? 0) + 1);
   }
-}
-
-function describe(error: unknown): string {
-  return error instanceof Error ? error.stack ?? error.message : String(error);
 }

@@ -189,6 +189,12 @@ export class SimDisk implements Disk {
     this.failingReads = count;
   }
 
+  /** Has room and is quick again; no sync and no read is to fail. */
+  heal(): void {
+    this.capacityBytes = null;
+    this.slowMs = this.failingSyncs = this.failingReads = 0;
+  }
+
   /** The next write lands at another place of its file, or nowhere; its caller sees no error. */
   misdirectWrite(how: "lost" | "elsewhere"): void {
     this.misdirectNext = how;

@@ -1,67 +1,45 @@
-/** Makes the faults of a schedule happen, and ends them all when the cluster is to heal. */
+/** The faults of a cluster of hosts with groups. */
 
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
 import { applyFault, type FaultTarget, starve } from "./machine_faults.ts";
 import type { Cluster } from "./cluster.ts";
-import type { Fault, Link } from "./faults.ts";
+import { FaultInjector } from "./fault_injector.ts";
+import type { Fault } from "./faults.ts";
 import { perfectLink } from "./network.ts";
 import type { SimNode } from "./node.ts";
 import type { Operator } from "./operator.ts";
 
-export class Injector {
-  /** Kinds of faults that really happened, with how often. */
-  readonly fired = new Map<string, number>();
-  private readonly healed = { yet: false };
-
-  constructor(private readonly cluster: Cluster, private readonly operator: Operator) {}
-
-  /** Schedules all faults of a run. */
-  schedule(faults: readonly Fault[]): void {
-    for (const fault of faults) {
-      this.cluster.scheduler.at(fault.atMs, `fault ${fault.kind}`, () => {
-        if (this.inject(fault)) this.count(fault.kind);
-      });
-    }
+export class Injector extends FaultInjector<Fault> {
+  constructor(private readonly cluster: Cluster, private readonly operator: Operator) {
+    super(cluster.scheduler, cluster.network);
   }
 
-  /** Ends every fault; nodes that are down start again. */
-  heal(): void {
-    this.healed.yet = true;
+  override heal(): void {
+    super.heal();
     const { network, nodes } = this.cluster;
-    network.heal();
     network.setOptions(perfectLink);
     for (const node of nodes) {
       node.heal();
       node.process.resume();
-      node.disk.setCapacity(null);
-      node.disk.setSlow(0);
-      node.disk.failSyncs(0);
-      node.disk.failReads(0);
+      node.disk.heal();
       this.cluster.restart(node);
     }
   }
 
-  /** Counts of everything that fired, those of disks and network included. */
-  report(): Record<string, number> {
-    const all = new Map(this.fired);
-    const sources = [this.cluster.network.faultsFired, this.cluster.events];
-    for (const source of [...sources, ...this.cluster.nodes.map(({ disk }) => disk.faultsFired)]) {
-      for (const [name, count] of source) all.set(name, Math.max(count, all.get(name) ?? 0));
-    }
-    return Object.fromEntries([...all].sort(([left], [right]) => left < right ? -1 : 1));
+  protected override otherCounts(): ReadonlyMap<string, number>[] {
+    const { network, events, nodes } = this.cluster;
+    return [network.faultsFired, events, ...nodes.map(({ disk }) => disk.faultsFired)];
   }
 
-  /** Whether the fault found something to act on. */
-  private inject(fault: Fault): boolean {
+  protected override inject(fault: Fault): boolean {
     switch (fault.kind) {
       case "partition":
-        return this.cut(fault.links, fault.forMs);
       case "clog":
-        return this.clog(fault.links, fault.extraMs, fault.forMs);
+        return this.onLinks(fault, this.cluster.nodes.map(({ name }) => name));
       case "starve":
         for (const number of fault.nodes) {
           const node = this.cluster.nodes[number];
-          starve(() => node.process, fault, (afterMs, end) => this.later(afterMs, end));
+          starve(() => node.process, fault, this.later);
         }
         return true;
       case "reads": {
@@ -100,8 +78,7 @@ export class Injector {
         return this.putBack(this.nodeOf(fault), fault);
       default: {
         const node = this.nodeOf(fault);
-        const later = (afterMs: number, end: () => void) => this.later(afterMs, end);
-        return node.running && applyFault(this.victimOf(node), fault, later);
+        return node.running && applyFault(this.victimOf(node), fault, this.later);
       }
     }
   }
@@ -154,14 +131,6 @@ export class Injector {
     return true;
   }
 
-  private cut(links: readonly Link[], forMs: number): boolean {
-    const { network } = this.cluster;
-    const named = links.map((link) => this.namesOf(link));
-    for (const [from, to] of named) network.cut(from, to);
-    this.later(forMs, () => named.forEach(([from, to]) => network.mend(from, to)));
-    return links.length > 0;
-  }
-
   private reset({ name }: SimNode, forMs: number): boolean {
     const { network, nodes } = this.cluster;
     const others = nodes.filter((other) => other.name !== name);
@@ -177,28 +146,5 @@ export class Injector {
       }
     });
     return others.length > 0;
-  }
-
-  private clog(links: readonly Link[], extraMs: number, forMs: number): boolean {
-    const { network } = this.cluster;
-    const named = links.map((link) => this.namesOf(link));
-    for (const [from, to] of named) network.clog(from, to, extraMs);
-    this.later(forMs, () => named.forEach(([from, to]) => network.clog(from, to, 0)));
-    return links.length > 0;
-  }
-
-  private namesOf([from, to]: Link): [string, string] {
-    return [this.cluster.nodes[from].name, this.cluster.nodes[to].name];
-  }
-
-  /** Ends a fault after a while, unless everything was healed before. */
-  private later(afterMs: number, end: () => void): void {
-    this.cluster.scheduler.after(afterMs, "fault ends", () => {
-      if (!this.healed.yet) end();
-    });
-  }
-
-  private count(kind: string): void {
-    this.fired.set(kind, (this.fired.get(kind) ?? 0) + 1);
   }
 }

@@ -6,7 +6,7 @@ import type { Prng } from "../../../base/prng.ts";
 import type { MetadataView } from "../../../queue/metadata/state.ts";
 import type { NodeInfo } from "../../../consensus/raft/types.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
-import { NodeCrash } from "../cluster.ts";
+import { NodeCrash, RESTART_MS } from "../cluster.ts";
 import type { CrashKind } from "../disk.ts";
 import { Links } from "../links.ts";
 import type { Scheduler } from "../scheduler.ts";
@@ -17,8 +17,6 @@ import { BrokerMachine, ManagerMachine, ServerMachine } from "./servers.ts";
 import { TwoVoters } from "./two_voters.ts";
 import { Oracles } from "./watched_host.ts";
 
-/** Shortest and longest time until a process that ended by itself is started again. */
-const RESTART_MS = [20, 400] as const;
 /** Servers of a new deployment are started within this time. */
 const FIRST_START_MS = 300;
 const PORT = 7000;
@@ -171,7 +169,7 @@ export class Deployment implements Surroundings {
       // A server that sets its own files aside starts the next time; of others the disk is replaced.
       if (machine.failedStarts > 1) this.rebuild(machine, againMs);
       else this.startLater(machine, againMs);
-    } else this.failure ??= new NodeCrash(`${machine.name} ended: ${describeError(error)}`);
+    } else this.failure ??= new NodeCrash(machine.name, error);
   }
 
   touched(machine: Machine): void {
@@ -231,8 +229,4 @@ function numbered(count: number): number[] {
 
 function infoOf(name: string): NodeInfo {
   return { name, address: `${name}:${PORT}` };
-}
-
-function describeError(error: unknown): string {
-  return error instanceof Error ? error.stack ?? error.message : String(error);
 }

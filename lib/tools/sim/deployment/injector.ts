@@ -1,9 +1,9 @@
-/** Makes the faults of a deployment happen, and ends them all when it is to heal. */
+/** The faults of a deployment. */
 
 import { applyFault, type FaultTarget, starve } from "../machine_faults.ts";
 import { HIGHEST_LEVEL } from "../../../base/levels.ts";
-import type { Link } from "../faults.ts";
 import { GROUPS_DIRECTORY, joinPath } from "../../../consensus/storage/layout.ts";
+import { FaultInjector } from "../fault_injector.ts";
 import { goodLinks } from "../links.ts";
 import type { ConsumerSeat } from "./clients.ts";
 import type { Deployment } from "./deployment.ts";
@@ -14,12 +14,9 @@ import type { Machine } from "./machine.ts";
 import type { Operator } from "./operator.ts";
 import type { WorkerSeat } from "./workers.ts";
 
-export class DeploymentInjector {
-  /** Kinds of faults that really happened, with how often. */
-  readonly fired = new Map<string, number>();
+export class DeploymentInjector extends FaultInjector<DeploymentFault> {
   private readonly copies: GoodCopies;
   private readonly majorities: LostMajorities;
-  private healed = false;
 
   /** `clients`: names of the machines that clients run on. */
   constructor(
@@ -31,33 +28,20 @@ export class DeploymentInjector {
       readonly workers: readonly WorkerSeat[];
     },
   ) {
+    super(deployment.scheduler, deployment.links);
     const copies = new GoodCopies(deployment);
     this.copies = copies;
-    const later = (afterMs: number, act: () => void) => this.later(afterMs, act);
-    this.majorities = new LostMajorities({ deployment, copies, operator, later });
+    this.majorities = new LostMajorities({ deployment, copies, operator, later: this.later });
   }
 
-  schedule(faults: readonly DeploymentFault[]): void {
-    for (const fault of faults) {
-      this.deployment.scheduler.at(fault.atMs, `fault ${fault.kind}`, () => {
-        if (this.inject(fault)) this.count(fault.kind);
-      });
-    }
-  }
-
-  /** Ends every fault; machines that are down start again. */
-  heal(): void {
-    this.healed = true;
+  override heal(): void {
+    super.heal();
     const { links, machines } = this.deployment;
-    links.heal();
     links.setQuality(goodLinks);
     for (const machine of machines) {
       machine.disarm();
       machine.process.resume();
-      machine.disk.setCapacity(null);
-      machine.disk.setSlow(0);
-      machine.disk.failSyncs(0);
-      machine.disk.failReads(0);
+      machine.disk.heal();
       if (machine.maxLevel < HIGHEST_LEVEL) {
         machine.maxLevel = HIGHEST_LEVEL;
         machine.stop("kill");
@@ -66,39 +50,20 @@ export class DeploymentInjector {
     }
   }
 
-  /** Counts of everything that fired, those of disks and links included. */
-  report(): Record<string, number> {
+  protected override otherCounts(): ReadonlyMap<string, number>[] {
     const { links, events, machines } = this.deployment;
-    const all = new Map(this.fired);
-    for (
-      const source of [
-        links.faultsFired,
-        events,
-        ...machines.map(({ disk }) => disk.faultsFired),
-      ]
-    ) {
-      for (const [name, count] of source) all.set(name, Math.max(count, all.get(name) ?? 0));
-    }
-    return Object.fromEntries([...all].sort(([left], [right]) => left < right ? -1 : 1));
+    return [links.faultsFired, events, ...machines.map(({ disk }) => disk.faultsFired)];
   }
 
-  /** Whether the fault found something to act on. */
-  private inject(fault: DeploymentFault): boolean {
+  protected override inject(fault: DeploymentFault): boolean {
     switch (fault.kind) {
       case "partition":
-        return this.onLinks(fault.links, fault.forMs, {
-          begin: (from, to) => this.deployment.links.cut(from, to),
-          end: (from, to) => this.deployment.links.mend(from, to),
-        });
       case "clog":
-        return this.onLinks(fault.links, fault.forMs, {
-          begin: (from, to) => this.deployment.links.clog(from, to, fault.extraMs),
-          end: (from, to) => this.deployment.links.clog(from, to, 0),
-        });
+        return this.onLinks(fault, this.names());
       case "starve":
         for (const number of fault.nodes) {
           const machine = this.deployment.machines[number];
-          starve(() => machine.process, fault, (afterMs, end) => this.later(afterMs, end));
+          starve(() => machine.process, fault, this.later);
         }
         return true;
       case "drain":
@@ -146,8 +111,7 @@ export class DeploymentInjector {
         return this.loseGroup(this.machineOf(fault), fault.group, fault.forMs);
       default: {
         const machine = this.machineOf(fault);
-        const later = (afterMs: number, end: () => void) => this.later(afterMs, end);
-        return machine.running && applyFault(this.victimOf(machine), fault, later);
+        return machine.running && applyFault(this.victimOf(machine), fault, this.later);
       }
     }
   }
@@ -273,29 +237,12 @@ export class DeploymentInjector {
     return true;
   }
 
-  private onLinks(
-    links: readonly Link[],
-    forMs: number,
-    act: Record<"begin" | "end", (from: string, to: string) => void>,
-  ): boolean {
+  /** Of all machines, as faults of links number them. */
+  private names(): string[] {
     const { options, brokers } = this.deployment;
     const length = options.managers + brokers.length;
     const machines = Array.from({ length }, (_, at) => this.deployment.machineAt(at).name);
-    const names = [...machines, ...this.clients];
-    for (const [from, to] of links) act.begin(names[from], names[to]);
-    this.later(forMs, () => links.forEach(([from, to]) => act.end(names[from], names[to])));
-    return links.length > 0;
-  }
-
-  /** Ends a fault after a while, unless everything was healed before. */
-  private later(afterMs: number, end: () => void): void {
-    this.deployment.scheduler.after(afterMs, "fault ends", () => {
-      if (!this.healed) end();
-    });
-  }
-
-  private count(kind: string): void {
-    this.fired.set(kind, (this.fired.get(kind) ?? 0) + 1);
+    return [...machines, ...this.clients];
   }
 }
 
