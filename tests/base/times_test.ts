@@ -1,5 +1,6 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { readTime } from "../../lib/base/times.ts";
+import { variable } from "../surroundings.ts";
 
 function msOf(given: unknown): number {
   const read = readTime(given);
@@ -10,18 +11,6 @@ function msOf(given: unknown): number {
 function faultOf(given: unknown): string {
   const read = readTime(given);
   return "fault" in read ? read.fault : `no fault: ${new Date(read.timeMs).toISOString()}`;
-}
-
-/** Runs with another time zone of the machine. */
-function inZone(zone: string, run: () => void): void {
-  const before = Deno.env.get("TZ");
-  Deno.env.set("TZ", zone);
-  try {
-    run();
-  } finally {
-    if (before === undefined) Deno.env.delete("TZ");
-    else Deno.env.set("TZ", before);
-  }
 }
 
 Deno.test("times read as exports write them", () => {
@@ -43,13 +32,15 @@ Deno.test("times read as exports write them", () => {
 });
 
 Deno.test("a day begins at midnight in the machine's zone, as its hours do", () => {
-  inZone("Pacific/Auckland", () => {
+  {
+    using _ = variable("TZ", "Pacific/Auckland");
     const midnight = Date.UTC(2026, 10, 20, 11);
     assertEquals(msOf("2026-11-21"), midnight);
     assertEquals(msOf("2026-11-21T00:00"), midnight);
     assertEquals(msOf("2026-11-21T00:00Z"), Date.UTC(2026, 10, 21));
-  });
-  inZone("UTC", () => assertEquals(msOf("2026-11-21"), Date.UTC(2026, 10, 21)));
+  }
+  using _ = variable("TZ", "UTC");
+  assertEquals(msOf("2026-11-21"), Date.UTC(2026, 10, 21));
 });
 
 Deno.test("what is on no calendar is refused, as are other notations", () => {

@@ -6,25 +6,10 @@ import { join } from "@std/path";
 import { textOf, utf8 } from "../../lib/base/bytes.ts";
 import { MemoryPersister, RaftServer } from "../../lib/consensus/embedded/mod.ts";
 import { decodeState, encodeRecord } from "../../lib/consensus/embedded/wire.ts";
+import { replaced } from "../surroundings.ts";
 import { KvServer } from "./kv/kv_server.ts";
 import { raftTests, scenarios } from "./scenarios.ts";
 import { play } from "./world.ts";
-
-/** Replaces methods while `run` runs. */
-async function withFault<T extends object>(
-  owner: T,
-  faults: Record<string, unknown>,
-  run: () => Promise<void>,
-): Promise<void> {
-  const names = Object.keys(faults);
-  const kept = names.map((name) => Object.getOwnPropertyDescriptor(owner, name)!);
-  names.forEach((name) => Object.defineProperty(owner, name, { value: faults[name] }));
-  try {
-    await run();
-  } finally {
-    names.forEach((name, at) => Object.defineProperty(owner, name, kept[at]));
-  }
-}
 
 /** Some of five seeds shows the fault with a failure that says `message`. */
 async function fails(name: string, message: string): Promise<void> {
@@ -38,35 +23,34 @@ async function fails(name: string, message: string): Promise<void> {
   );
 }
 
-Deno.test("servers that forget everything fail the scenarios of persistence", () =>
-  withFault(MemoryPersister.prototype, { copy: () => new MemoryPersister() }, async () => {
-    await fails("persistence 1", "term 1 has two leaders");
-  }));
+Deno.test("servers that forget everything fail the scenarios of persistence", async () => {
+  using _ = replaced(MemoryPersister.prototype, { copy: () => new MemoryPersister() });
+  await fails("persistence 1", "term 1 has two leaders");
+});
 
-Deno.test("servers that remember their votes but not their logs fail them too", () => {
+Deno.test("servers that remember their votes but not their logs fail them too", async () => {
   const copy = function (this: MemoryPersister) {
     const { term, vote } = decodeState(this.readState()).hard;
     const forgetful = new MemoryPersister();
     forgetful.append(encodeRecord(null, { term, vote, commit: 0 }, []));
     return forgetful;
   };
-  return withFault(MemoryPersister.prototype, { copy }, async () => {
-    await fails("persistence 1", "others 11");
-  });
+  using _ = replaced(MemoryPersister.prototype, { copy });
+  await fails("persistence 1", "others 11");
 });
 
-Deno.test("a server that wrongly acts as the leader fails every scenario", () =>
-  withFault(RaftServer.prototype, { getState: () => ({ term: 1, isLeader: true }) }, async () => {
-    await fails("basic agreement", "term 1 has two leaders");
-  }));
+Deno.test("a server that wrongly acts as the leader fails every scenario", async () => {
+  using _ = replaced(RaftServer.prototype, { getState: () => ({ term: 1, isLeader: true }) });
+  await fails("basic agreement", "term 1 has two leaders");
+});
 
-Deno.test("persistent state that is not cut fails the scenarios of snapshots", () =>
-  withFault(RaftServer.prototype, { snapshot: () => {} }, async () => {
-    await fails("snapshots: basic", "the persistent state has");
-    await fails("kv: snapshots: sizes", "the log has");
-  }));
+Deno.test("persistent state that is not cut fails the scenarios of snapshots", async () => {
+  using _ = replaced(RaftServer.prototype, { snapshot: () => {} });
+  await fails("snapshots: basic", "the persistent state has");
+  await fails("kv: snapshots: sizes", "the log has");
+});
 
-Deno.test("a service without sessions executes repeats and fails", () => {
+Deno.test("a service without sessions executes repeats and fails", async () => {
   // deno-lint-ignore no-explicit-any
   const prototype = KvServer.prototype as any;
   const { execute } = prototype;
@@ -74,12 +58,11 @@ Deno.test("a service without sessions executes repeats and fails", () => {
     this.state.sessions = {};
     return execute.call(this, request);
   };
-  return withFault(prototype, { execute: forgetful }, async () => {
-    await fails("kv: one key", "is there twice");
-  });
+  using _ = replaced(prototype, { execute: forgetful });
+  await fails("kv: one key", "is there twice");
 });
 
-Deno.test("reads of a server's own state are not linearizable", () => {
+Deno.test("reads of a server's own state are not linearizable", async () => {
   // deno-lint-ignore no-explicit-any
   const prototype = KvServer.prototype as any;
   const { handle } = prototype;
@@ -89,16 +72,15 @@ Deno.test("reads of a server's own state are not linearizable", () => {
     const answer = { value: this.state.data[key] ?? "", done: true };
     return Promise.resolve(utf8(JSON.stringify(answer)));
   };
-  return withFault(prototype, { handle: hasty }, async () => {
-    await fails("kv: all of it", "linearizable");
-  });
+  using _ = replaced(prototype, { handle: hasty });
+  await fails("kv: all of it", "linearizable");
 });
 
-Deno.test("servers that read alone without a lease fail the scenarios of leases", () =>
-  withFault(RaftServer.prototype, { mayRead: () => true }, async () => {
-    await fails("leases: a leader reads alone", "may read without a lease");
-    await fails("leases: no read is outdated", "may read, and has");
-  }));
+Deno.test("servers that read alone without a lease fail the scenarios of leases", async () => {
+  using _ = replaced(RaftServer.prototype, { mayRead: () => true });
+  await fails("leases: a leader reads alone", "may read without a lease");
+  await fails("leases: no read is outdated", "may read, and has");
+});
 
 /** `deno test -A --filter election` runs two tests of the whole tree: the course's. */
 Deno.test("no other test answers to the filter that picks the two basic ones", () => {

@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
+import { temporaryDirectory } from "../../surroundings.ts";
 
 const MODULE = join(import.meta.dirname!, "../../../lib/consensus/embedded");
 
@@ -9,16 +10,12 @@ Deno.test("the README's program runs in an empty project, without permissions", 
   const readme = await Deno.readTextFile(join(MODULE, "README.md"));
   const [, program] = /```ts\n(.*?)```/s.exec(readme)!;
   const [, config] = /```json\n(.*?)```/s.exec(readme)!;
-  const project = await Deno.makeTempDir();
-  try {
-    await Deno.writeTextFile(join(project, "main.ts"), program);
-    const here = config.replace("/path/to/trilog/lib/consensus/embedded", MODULE);
-    await Deno.writeTextFile(join(project, "deno.json"), here);
-    const args = ["run", "--quiet", "--no-prompt", "main.ts"];
-    const command = new Deno.Command(Deno.execPath(), { args, cwd: project });
-    const { code, stderr } = await command.output();
-    assertEquals([code, new TextDecoder().decode(stderr)], [0, ""]);
-  } finally {
-    await Deno.remove(project, { recursive: true });
-  }
+  const project = temporaryDirectory();
+  await Deno.writeTextFile(join(project, "main.ts"), program);
+  const here = config.replace("/path/to/trilog/lib/consensus/embedded", MODULE);
+  await Deno.writeTextFile(join(project, "deno.json"), here);
+  const args = ["run", "--quiet", "--no-prompt", "main.ts"];
+  const command = new Deno.Command(Deno.execPath(), { args, cwd: project });
+  const { code, stderr } = await command.output();
+  assertEquals([code, new TextDecoder().decode(stderr)], [0, ""]);
 });

@@ -18,6 +18,7 @@ import {
   IDENTITY_FILE,
 } from "../../../lib/consensus/storage/layout.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
+import { temporaryDirectory } from "../../surroundings.ts";
 
 const CLUSTER = "00000000000000c1";
 const SEGMENT_BYTES = 1_000;
@@ -83,15 +84,6 @@ const options = {
   commands: () => [utf8("last")],
 };
 
-async function inDirectory(test: (root: string) => Promise<void>): Promise<void> {
-  const root = Deno.makeTempDirSync({ prefix: "trilog-lone-" });
-  try {
-    await test(root);
-  } finally {
-    Deno.removeSync(root, { recursive: true });
-  }
-}
-
 function assertRecovered(root: string, cluster: string, group: string): void {
   const disk = new DenoDisk(root);
   assertEquals(verifyDirectory(disk), []);
@@ -113,23 +105,21 @@ function assertRecovered(root: string, cluster: string, group: string): void {
 }
 
 Deno.test("the node is alone under a new identity in a new cluster, and the old files are kept", async () => {
-  await inDirectory(async (root) => {
-    makeNode(root);
-    const { log: { last, hardState } } = readStoredNode(new DenoDisk(root));
-    assertEquals([last.index, hardState.commit], [50, 40]);
-    const { setAside } = await recoverSingleNode(new DenoDisk(root), options);
-    assertRecovered(root, "00000000000000ff", "atm");
-    const kept = new DenoDisk(`${root}/${setAside}`);
-    assertEquals([readIdentity(kept)!.replicaId, groupNumbers(kept)], ["r1", [1]]);
-  });
+  const root = temporaryDirectory();
+  makeNode(root);
+  const { log: { last, hardState } } = readStoredNode(new DenoDisk(root));
+  assertEquals([last.index, hardState.commit], [50, 40]);
+  const { setAside } = await recoverSingleNode(new DenoDisk(root), options);
+  assertRecovered(root, "00000000000000ff", "atm");
+  const kept = new DenoDisk(`${root}/${setAside}`);
+  assertEquals([readIdentity(kept)!.replicaId, groupNumbers(kept)], ["r1", [1]]);
 });
 
 Deno.test("a group whose cluster's id others hold on to keeps it", async () => {
-  await inDirectory(async (root) => {
-    makeNode(root, "metadata");
-    await recoverSingleNode(new DenoDisk(root), options);
-    assertRecovered(root, CLUSTER, "metadata");
-  });
+  const root = temporaryDirectory();
+  makeNode(root, "metadata");
+  await recoverSingleNode(new DenoDisk(root), options);
+  assertRecovered(root, CLUSTER, "metadata");
 });
 
 Deno.test("interrupted anywhere, no node starts on half of it, and the same again finishes it", () =>
@@ -145,69 +135,65 @@ async function interruptedAnywhere(make: (root: string) => void): Promise<void> 
   let interrupted = 0;
   for (let renames = 0;; renames += 1) {
     let done = false;
-    await inDirectory(async (root) => {
-      make(root);
-      try {
-        await recoverSingleNode(new DyingDisk(root, renames), options);
-        done = true;
-      } catch (thrown) {
-        assert(
-          thrown instanceof Error && thrown.message.includes("the process died"),
-          String(thrown),
-        );
-        interrupted += 1;
-        assertWholeOrRefused(root);
-        await recoverSingleNode(new DenoDisk(root), options);
-      }
-      assertRecovered(root, "00000000000000ff", "atm");
-    });
+    const root = temporaryDirectory();
+    make(root);
+    try {
+      await recoverSingleNode(new DyingDisk(root, renames), options);
+      done = true;
+    } catch (thrown) {
+      assert(
+        thrown instanceof Error && thrown.message.includes("the process died"),
+        String(thrown),
+      );
+      interrupted += 1;
+      assertWholeOrRefused(root);
+      await recoverSingleNode(new DenoDisk(root), options);
+    }
+    assertRecovered(root, "00000000000000ff", "atm");
     if (done) break;
   }
   assert(interrupted >= 5, `${interrupted} places to die`);
 }
 
 Deno.test("without room for the old files' new place it changes nothing, and leaves no copy", async () => {
-  await inDirectory(async (root) => {
-    makeNode(root);
-    const disk = new DenoDisk(root);
-    const makeDirectory = disk.makeDirectory.bind(disk);
-    disk.makeDirectory = (path) => {
-      if (!path.startsWith("set-aside")) return makeDirectory(path);
-      throw new TrilogError("disk_full", `Cannot create ${path}: no space left`);
-    };
-    await assertRejects(() => recoverSingleNode(disk, options), TrilogError, "no space left");
-    assertEquals(disk.list(GROUPS_DIRECTORY), ["00000001"]);
-    assertEquals(readStoredNode(disk).identity.replicaId, "r1");
-  });
+  const root = temporaryDirectory();
+  makeNode(root);
+  const disk = new DenoDisk(root);
+  const makeDirectory = disk.makeDirectory.bind(disk);
+  disk.makeDirectory = (path) => {
+    if (!path.startsWith("set-aside")) return makeDirectory(path);
+    throw new TrilogError("disk_full", `Cannot create ${path}: no space left`);
+  };
+  await assertRejects(() => recoverSingleNode(disk, options), TrilogError, "no space left");
+  assertEquals(disk.list(GROUPS_DIRECTORY), ["00000001"]);
+  assertEquals(readStoredNode(disk).identity.replicaId, "r1");
 });
 
 Deno.test("without room for the new identity it fails, and the same again finishes it", async () => {
-  await inDirectory(async (root) => {
-    makeNode(root);
-    const disk = new DenoDisk(root);
-    const open = disk.open.bind(disk);
-    disk.open = (path, mode) => {
-      if (!path.startsWith(IDENTITY_FILE) || mode !== "create") return open(path, mode);
-      throw new TrilogError("disk_full", `Cannot open ${path}: no space left`);
-    };
-    const refused = await assertRejects(() => recoverSingleNode(disk, options), TrilogError);
-    assertEquals(refused.code, "disk_full");
-    assertWholeOrRefused(root);
-    await recoverSingleNode(new DenoDisk(root), options);
-    assertRecovered(root, "00000000000000ff", "atm");
-  });
+  const root = temporaryDirectory();
+  makeNode(root);
+  const disk = new DenoDisk(root);
+  const open = disk.open.bind(disk);
+  disk.open = (path, mode) => {
+    if (!path.startsWith(IDENTITY_FILE) || mode !== "create") return open(path, mode);
+    throw new TrilogError("disk_full", `Cannot open ${path}: no space left`);
+  };
+  const refused = await assertRejects(() => recoverSingleNode(disk, options), TrilogError);
+  assertEquals(refused.code, "disk_full");
+  assertWholeOrRefused(root);
+  await recoverSingleNode(new DenoDisk(root), options);
+  assertRecovered(root, "00000000000000ff", "atm");
 });
 
 Deno.test("a lost identity is no interrupted attempt: earlier files do not replace the log", async () => {
-  await inDirectory(async (root) => {
-    makeNode(root);
-    makeNode(`${root}/set-aside-00000001`, "atm", 20);
-    const disk = new DenoDisk(root);
-    disk.remove(IDENTITY_FILE);
-    await assertRejects(() => recoverSingleNode(disk, options), TrilogError);
-    disk.rename(`set-aside-00000001/${IDENTITY_FILE}`, IDENTITY_FILE);
-    assertEquals(readStoredNode(disk).log.last.index, 50, "the log is still there");
-  });
+  const root = temporaryDirectory();
+  makeNode(root);
+  makeNode(`${root}/set-aside-00000001`, "atm", 20);
+  const disk = new DenoDisk(root);
+  disk.remove(IDENTITY_FILE);
+  await assertRejects(() => recoverSingleNode(disk, options), TrilogError);
+  disk.rename(`set-aside-00000001/${IDENTITY_FILE}`, IDENTITY_FILE);
+  assertEquals(readStoredNode(disk).log.last.index, 50, "the log is still there");
 });
 
 /** The old node as it was, or a directory that no node starts on. */
@@ -222,16 +208,15 @@ function assertWholeOrRefused(root: string): void {
 }
 
 Deno.test("a blank directory, a broker's and a damaged one are refused", async () => {
-  await inDirectory(async (root) => {
-    assertEquals(
-      assertThrows(() => readStoredNode(new DenoDisk(root)), TrilogError).code,
-      "invalid_argument",
-    );
-    makeNode(root, "p/1/0@1");
-    const refusal = await assertRejects(
-      () => recoverSingleNode(new DenoDisk(root), options),
-      TrilogError,
-    );
-    assertEquals(refusal.code, "invalid_argument");
-  });
+  const root = temporaryDirectory();
+  assertEquals(
+    assertThrows(() => readStoredNode(new DenoDisk(root)), TrilogError).code,
+    "invalid_argument",
+  );
+  makeNode(root, "p/1/0@1");
+  const refusal = await assertRejects(
+    () => recoverSingleNode(new DenoDisk(root), options),
+    TrilogError,
+  );
+  assertEquals(refusal.code, "invalid_argument");
 });

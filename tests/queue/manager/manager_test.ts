@@ -12,6 +12,7 @@ import {
   metadataMethod,
   registerBrokerMethod,
 } from "../../../lib/queue/protocol/mod.ts";
+import { replaced } from "../../surroundings.ts";
 import { unlimited } from "../metadata/fixture.ts";
 import { beat, Managers, managersWith, second } from "./manager_fixture.ts";
 
@@ -332,10 +333,12 @@ Deno.test("in a large cluster the heartbeats of many brokers are searched for ne
   await managers.pass(second);
   const { due } = Heartbeats.prototype;
   let searches = 0;
-  Heartbeats.prototype.due = function (...given) {
-    searches += 1;
-    return due.apply(this, given);
-  };
+  using _ = replaced(Heartbeats.prototype, {
+    due(...given) {
+      searches += 1;
+      return due.apply(this, given);
+    },
+  });
   try {
     for (let beats = 0; beats < 100; beats += 1) {
       void managers.call(heartbeatBrokerMethod, beat("b1"));
@@ -343,7 +346,6 @@ Deno.test("in a large cluster the heartbeats of many brokers are searched for ne
     await managers.pass(100);
     assert(searches >= 1 && searches <= 10, `${searches} searches`);
   } finally {
-    Heartbeats.prototype.due = due;
     managers.stop();
   }
 });

@@ -4,7 +4,8 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { jsonLine } from "../../../lib/tools/check/recorder.ts";
 import { runProgram } from "../../../lib/tools/cli/program.ts";
-import { FakeTerminal } from "../cli/fake_terminal.ts";
+import { temporaryDirectory } from "../../surroundings.ts";
+import { FakeTerminal, runAmong } from "../cli/fake_terminal.ts";
 import { type Bar, eventsOf } from "./bars.ts";
 
 const commands = { check: () => import("../../../cmd/check.ts") };
@@ -16,21 +17,13 @@ const RIGHT: readonly Bar[] = [
 const WRONG: readonly Bar[] = [...RIGHT, { f: "get", key: "k", output: "2", at: [5, 6] }];
 
 async function check(text: string, ...words: string[]) {
-  const directory = await Deno.makeTempDir({ prefix: "trilog-check-" });
-  try {
-    const file = join(directory, "history.jsonl");
-    const html = join(directory, "picture.html");
-    await Deno.writeTextFile(file, text);
-    const terminal = new FakeTerminal();
-    const onStart = () => new AbortController().signal;
-    const given = words.map((word) => word === "PICTURE" ? html : word);
-    const program = { version: "1", commands, terminal, onStart };
-    const status = await runProgram(["check", file, ...given], program);
-    const picture = await Deno.readTextFile(html).catch(() => null);
-    return { status, stdout: terminal.stdout, stderr: terminal.stderr, picture };
-  } finally {
-    await Deno.remove(directory, { recursive: true });
-  }
+  const directory = temporaryDirectory();
+  const file = join(directory, "history.jsonl");
+  const html = join(directory, "picture.html");
+  await Deno.writeTextFile(file, text);
+  const given = words.map((word) => word === "PICTURE" ? html : word);
+  const result = await runAmong(commands, "check", file, ...given);
+  return { ...result, picture: await Deno.readTextFile(html).catch(() => null) };
 }
 
 function textOf(bars: readonly Bar[]): string {

@@ -11,15 +11,7 @@ import {
 import { pack } from "../../../lib/base/msgpack.ts";
 import { USUAL_SETTINGS } from "../../../lib/queue/groups/work_rules.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-
-function inDirectory(test: (directory: string) => void): void {
-  const directory = Deno.makeTempDirSync();
-  try {
-    test(directory);
-  } finally {
-    Deno.removeSync(directory, { recursive: true });
-  }
-}
+import { replaced, temporaryDirectory } from "../../surroundings.ts";
 
 const files = (directory: string) => [...Deno.readDirSync(directory)].map(({ name }) => name);
 const end: Part = { kind: "end", topics: 0, messages: 0 };
@@ -41,169 +33,155 @@ function write(path: string, overwrite: boolean, parts: number): void {
 }
 
 Deno.test("a backup that was ended leaves no file behind", () => {
-  inDirectory((directory) => {
-    const path = join(directory, "a.backup");
-    const writer = new BackupWriter(path, false);
-    writer.add(end);
-    writer.abandon();
-    assertEquals(files(directory), []);
-    write(path, false, 1);
-    assertEquals(files(directory), ["a.backup"]);
-  });
+  const directory = temporaryDirectory();
+  const path = join(directory, "a.backup");
+  const writer = new BackupWriter(path, false);
+  writer.add(end);
+  writer.abandon();
+  assertEquals(files(directory), []);
+  write(path, false, 1);
+  assertEquals(files(directory), ["a.backup"]);
 });
 
 Deno.test("a backup says which level a cluster needs, and older builds read what is not new", () => {
-  inDirectory((directory) => {
-    const path = join(directory, "a.backup");
-    const topic = { kind: "topic", topic: "t", partitions: 1, retentionBytes: 0, retentionMs: 0 };
-    const group = { kind: "work_group", group: "g", settings: USUAL_SETTINGS };
-    const options = [{ name: "segment.bytes", value: "1" }];
-    for (
-      const [level, part] of [[1, { ...topic, options: null }], [2, { ...topic, options }], [
-        2,
-        group,
-      ]]
-    ) {
-      const writer = new BackupWriter(path, true);
-      writer.add(part as Part);
-      writer.add(end);
-      writer.finish();
-      assertEquals(levelOfBackup(path), level);
-      assertEquals([...readBackup(path)], [part, end]);
-      const [length] = new Uint32Array(Deno.readFileSync(path).slice(12, 16).buffer);
-      if (level === 1) assertEquals(length, pack(["topic", "t", 1, 0, 0]).length);
-    }
-  });
-});
-
-Deno.test("a backup replaces a file only with --overwrite", () => {
-  inDirectory((directory) => {
-    const path = join(directory, "a.backup");
-    write(path, false, 1);
-    const code = () => assertThrows(() => write(path, false, 2), TrilogError).code;
-    assertEquals(code(), "file_exists");
-    assertEquals([...readBackup(path)], [end]);
-    write(path, true, 2);
-    assertEquals([...readBackup(path)].length, 2);
-    assertEquals(files(directory), ["a.backup"]);
-  });
-});
-
-Deno.test("a file that appears while the backup is made is not replaced", () => {
-  inDirectory((directory) => {
-    const path = join(directory, "a.backup");
-    const writer = new BackupWriter(path, false);
+  const directory = temporaryDirectory();
+  const path = join(directory, "a.backup");
+  const topic = { kind: "topic", topic: "t", partitions: 1, retentionBytes: 0, retentionMs: 0 };
+  const group = { kind: "work_group", group: "g", settings: USUAL_SETTINGS };
+  const options = [{ name: "segment.bytes", value: "1" }];
+  for (
+    const [level, part] of [[1, { ...topic, options: null }], [2, { ...topic, options }], [
+      2,
+      group,
+    ]]
+  ) {
+    const writer = new BackupWriter(path, true);
+    writer.add(part as Part);
     writer.add(end);
-    Deno.writeTextFileSync(path, "mine");
-    assertEquals(assertThrows(() => writer.finish(), TrilogError).code, "file_exists");
-    writer.abandon();
-    assertEquals(files(directory), ["a.backup"]);
-    assertEquals(Deno.readTextFileSync(path), "mine");
-  });
-});
-
-Deno.test("a backup that takes longer than the time to the next one is not replaced by its half", () => {
-  inDirectory((directory) => {
-    const path = join(directory, "a.backup");
-    const first = new BackupWriter(path, true);
-    const error = assertThrows(() => new BackupWriter(path, true), TrilogError);
-    assertEquals(error.code, "file_exists");
-    first.add(end);
-    first.finish();
-    assertEquals([...readBackup(path)], [end]);
-    write(path, true, 2);
-    assertEquals(files(directory), ["a.backup"]);
-  });
-});
-
-Deno.test("without locks a backup does not give its name to half of the next one", () => {
-  const { prototype } = Deno.FsFile;
-  const { tryLockSync } = prototype;
-  prototype.tryLockSync = () => {
-    throw new Error("Operation not supported (os error 95)");
-  };
-  try {
-    inDirectory((directory) => {
-      const path = join(directory, "a.backup");
-      const first = new BackupWriter(path, true);
-      const second = new BackupWriter(path, true);
-      assertEquals(assertThrows(() => first.finish(), TrilogError).code, "file_exists");
-      first.abandon();
-      second.add(end);
-      second.finish();
-      assertEquals([...readBackup(path)], [end]);
-      assertEquals(files(directory), ["a.backup"]);
-    });
-  } finally {
-    prototype.tryLockSync = tryLockSync;
+    writer.finish();
+    assertEquals(levelOfBackup(path), level);
+    assertEquals([...readBackup(path)], [part, end]);
+    const [length] = new Uint32Array(Deno.readFileSync(path).slice(12, 16).buffer);
+    if (level === 1) assertEquals(length, pack(["topic", "t", 1, 0, 0]).length);
   }
 });
 
+Deno.test("a backup replaces a file only with --overwrite", () => {
+  const directory = temporaryDirectory();
+  const path = join(directory, "a.backup");
+  write(path, false, 1);
+  const code = () => assertThrows(() => write(path, false, 2), TrilogError).code;
+  assertEquals(code(), "file_exists");
+  assertEquals([...readBackup(path)], [end]);
+  write(path, true, 2);
+  assertEquals([...readBackup(path)].length, 2);
+  assertEquals(files(directory), ["a.backup"]);
+});
+
+Deno.test("a file that appears while the backup is made is not replaced", () => {
+  const directory = temporaryDirectory();
+  const path = join(directory, "a.backup");
+  const writer = new BackupWriter(path, false);
+  writer.add(end);
+  Deno.writeTextFileSync(path, "mine");
+  assertEquals(assertThrows(() => writer.finish(), TrilogError).code, "file_exists");
+  writer.abandon();
+  assertEquals(files(directory), ["a.backup"]);
+  assertEquals(Deno.readTextFileSync(path), "mine");
+});
+
+Deno.test("a backup that takes longer than the time to the next one is not replaced by its half", () => {
+  const directory = temporaryDirectory();
+  const path = join(directory, "a.backup");
+  const first = new BackupWriter(path, true);
+  const error = assertThrows(() => new BackupWriter(path, true), TrilogError);
+  assertEquals(error.code, "file_exists");
+  first.add(end);
+  first.finish();
+  assertEquals([...readBackup(path)], [end]);
+  write(path, true, 2);
+  assertEquals(files(directory), ["a.backup"]);
+});
+
+Deno.test("without locks a backup does not give its name to half of the next one", () => {
+  const tryLockSync = () => {
+    throw new Error("Operation not supported (os error 95)");
+  };
+  using _ = replaced(Deno.FsFile.prototype, { tryLockSync });
+  const directory = temporaryDirectory();
+  const path = join(directory, "a.backup");
+  const first = new BackupWriter(path, true);
+  const second = new BackupWriter(path, true);
+  assertEquals(assertThrows(() => first.finish(), TrilogError).code, "file_exists");
+  first.abandon();
+  second.add(end);
+  second.finish();
+  assertEquals([...readBackup(path)], [end]);
+  assertEquals(files(directory), ["a.backup"]);
+});
+
 Deno.test("a backup that cannot get its name leaves no file behind", () => {
-  inDirectory((directory) => {
-    const path = join(directory, "a.backup");
-    const writer = new BackupWriter(path, true);
-    Deno.mkdirSync(path);
-    assertThrows(() => writer.finish(), TrilogError);
-    writer.abandon();
-    assertEquals(files(directory), ["a.backup"]);
-  });
+  const directory = temporaryDirectory();
+  const path = join(directory, "a.backup");
+  const writer = new BackupWriter(path, true);
+  Deno.mkdirSync(path);
+  assertThrows(() => writer.finish(), TrilogError);
+  writer.abandon();
+  assertEquals(files(directory), ["a.backup"]);
 });
 
 Deno.test("a backup goes to no file that another user has put under its temporary name", () => {
-  inDirectory((directory) => {
-    const [path, foreign] = [join(directory, "a.backup"), join(directory, "foreign")];
-    Deno.writeTextFileSync(foreign, "", { mode: 0o666 });
-    for (const put of [Deno.linkSync, Deno.symlinkSync]) {
-      put(foreign, `${path}.tmp`);
-      write(path, true, 1);
-      assertEquals(Deno.lstatSync(path).mode! & 0o7777, 0o600);
-      assertEquals(Deno.readTextFileSync(foreign), "");
-    }
-  });
+  const directory = temporaryDirectory();
+  const [path, foreign] = [join(directory, "a.backup"), join(directory, "foreign")];
+  Deno.writeTextFileSync(foreign, "", { mode: 0o666 });
+  for (const put of [Deno.linkSync, Deno.symlinkSync]) {
+    put(foreign, `${path}.tmp`);
+    write(path, true, 1);
+    assertEquals(Deno.lstatSync(path).mode! & 0o7777, 0o600);
+    assertEquals(Deno.readTextFileSync(foreign), "");
+  }
 });
 
 Deno.test("attack 12: a restore reads nothing into topics that the file itself does not make", () => {
-  inDirectory((directory) => {
-    const refusal = (...parts: Part[]) => {
-      const path = join(directory, "crafted.backup");
-      const writer = new BackupWriter(path, true);
-      for (const part of parts) writer.add(part);
-      writer.finish();
-      return assertThrows(() => checkWhole(path), TrilogError).message.replace(path, "FILE");
-    };
-    const place = { topic: "orders", partition: 0 };
-    const topic = {
-      kind: "topic",
-      topic: "t",
-      partitions: 1,
-      retentionBytes: 0,
-      retentionMs: 0,
-      options: null,
-    };
-    assertEquals(
-      refusal({ kind: "partition", ...place, startOffset: 0, endOffset: 9_000_000 }, end),
-      "Cannot read backup FILE: it has no topic for orders/0",
-    );
-    assertEquals(
-      refusal(topic as Part, { kind: "position", group: "g", topic: "t", partition: 1, offset: 5 }),
-      "Cannot read backup FILE: it has no topic for t/1",
-    );
-    assertEquals(
-      refusal(topic as Part, topic as Part),
-      "Cannot read backup FILE: t is in it twice",
-    );
-    const named = [["constructor", 5], [5], "text", ["__proto__"]];
-    for (const payload of named.map((part) => pack(part))) {
-      const path = join(directory, "named.backup");
-      const header = new Uint8Array(20);
-      header.set(new TextEncoder().encode("trilogBK"));
-      const view = new DataView(header.buffer);
-      view.setUint32(8, 1, true);
-      view.setUint32(12, payload.length, true);
-      view.setUint32(16, crc32(payload), true);
-      Deno.writeFileSync(path, new Uint8Array([...header, ...payload]));
-      assertEquals(assertThrows(() => checkWhole(path), TrilogError).code, "corrupt");
-    }
-  });
+  const directory = temporaryDirectory();
+  const refusal = (...parts: Part[]) => {
+    const path = join(directory, "crafted.backup");
+    const writer = new BackupWriter(path, true);
+    for (const part of parts) writer.add(part);
+    writer.finish();
+    return assertThrows(() => checkWhole(path), TrilogError).message.replace(path, "FILE");
+  };
+  const place = { topic: "orders", partition: 0 };
+  const topic = {
+    kind: "topic",
+    topic: "t",
+    partitions: 1,
+    retentionBytes: 0,
+    retentionMs: 0,
+    options: null,
+  };
+  assertEquals(
+    refusal({ kind: "partition", ...place, startOffset: 0, endOffset: 9_000_000 }, end),
+    "Cannot read backup FILE: it has no topic for orders/0",
+  );
+  assertEquals(
+    refusal(topic as Part, { kind: "position", group: "g", topic: "t", partition: 1, offset: 5 }),
+    "Cannot read backup FILE: it has no topic for t/1",
+  );
+  assertEquals(
+    refusal(topic as Part, topic as Part),
+    "Cannot read backup FILE: t is in it twice",
+  );
+  const named = [["constructor", 5], [5], "text", ["__proto__"]];
+  for (const payload of named.map((part) => pack(part))) {
+    const path = join(directory, "named.backup");
+    const header = new Uint8Array(20);
+    header.set(new TextEncoder().encode("trilogBK"));
+    const view = new DataView(header.buffer);
+    view.setUint32(8, 1, true);
+    view.setUint32(12, payload.length, true);
+    view.setUint32(16, crc32(payload), true);
+    Deno.writeFileSync(path, new Uint8Array([...header, ...payload]));
+    assertEquals(assertThrows(() => checkWhole(path), TrilogError).code, "corrupt");
+  }
 });

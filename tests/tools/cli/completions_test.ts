@@ -2,6 +2,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { type Command, defineCommand } from "../../../lib/tools/cli/command.ts";
 import { completionScript, SHELLS } from "../../../lib/tools/cli/completions.ts";
 import { findProgram } from "../../programs.ts";
+import { temporaryFile } from "../../surroundings.ts";
 
 const examples = ["trilog a", "trilog b"] as const;
 
@@ -69,14 +70,10 @@ for (const shell of SHELLS) {
     name: `the script for ${shell} is well formed`,
     ignore: findProgram(shell) === null,
     async fn() {
-      const file = await Deno.makeTempFile();
-      try {
-        await Deno.writeTextFile(file, completionScript(shell, commands));
-        const { code, stderr } = await new Deno.Command(shell, { args: ["-n", file] }).output();
-        assertEquals([code, new TextDecoder().decode(stderr)], [0, ""]);
-      } finally {
-        await Deno.remove(file);
-      }
+      const file = temporaryFile("completions");
+      await Deno.writeTextFile(file, completionScript(shell, commands));
+      const { code, stderr } = await new Deno.Command(shell, { args: ["-n", file] }).output();
+      assertEquals([code, new TextDecoder().decode(stderr)], [0, ""]);
     },
   });
 }

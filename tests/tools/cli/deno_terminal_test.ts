@@ -1,6 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { denoTerminal } from "../../../lib/tools/cli/deno_terminal.ts";
+import { replaced } from "../../surroundings.ts";
 
 /** Takes `most` bytes at once, and refuses every second write as a full non-blocking pipe does. */
 function fullPipe(most: number) {
@@ -18,36 +19,28 @@ function fullPipe(most: number) {
 
 Deno.test("a non-blocking pipe that is full for a while gets everything, in order", async () => {
   const [output, errors] = [fullPipe(4), fullPipe(4)];
-  const { write } = Deno.stdout;
-  const { writeSync } = Deno.stderr;
+
   const terminal = denoTerminal();
-  Deno.stdout.write = (bytes) => Promise.try(() => output.write(bytes));
-  Deno.stderr.writeSync = errors.write;
-  try {
-    await terminal.write(utf8("0123456789"));
-    await terminal.flush();
-    terminal.writeError("abcdefghij");
-  } finally {
-    Deno.stdout.write = write;
-    Deno.stderr.writeSync = writeSync;
-  }
+  using _output = replaced(Deno.stdout, {
+    write: (bytes) => Promise.try(() => output.write(bytes)),
+  });
+  using _errors = replaced(Deno.stderr, { writeSync: errors.write });
+  await terminal.write(utf8("0123456789"));
+  await terminal.flush();
+  terminal.writeError("abcdefghij");
   assertEquals([output.taken(), errors.taken()], ["0123456789", "abcdefghij"]);
 });
 
 Deno.test("a program goes on where standard error takes nothing, such as on a full disk", () => {
-  const { writeSync } = Deno.stderr;
   const terminal = denoTerminal();
   let calls = 0;
-  Deno.stderr.writeSync = () => {
+  const writeSync = () => {
     calls += 1;
     // A terminal that was closed, and a log file on a full disk.
     throw new Error(calls === 1 ? "Input/output error (os error 5)" : "No space left on device");
   };
-  try {
-    terminal.writeError("a line of a server's log");
-    terminal.writeError("the next one");
-  } finally {
-    Deno.stderr.writeSync = writeSync;
-  }
+  using _ = replaced(Deno.stderr, { writeSync });
+  terminal.writeError("a line of a server's log");
+  terminal.writeError("the next one");
   assertEquals(calls, 2);
 });

@@ -1,6 +1,7 @@
 /** A terminal in memory: what a command reads is given, what it writes is kept. */
 
 import { displayText, utf8 } from "../../../lib/base/bytes.ts";
+import { type CommandTable, runProgram } from "../../../lib/tools/cli/program.ts";
 import { OutputClosed, type Terminal } from "../../../lib/tools/cli/terminal.ts";
 
 export interface FakeOptions {
@@ -85,4 +86,12 @@ export class FakeTerminal implements Terminal {
   environment(name: string): string | undefined {
     return this.options.environment?.[name];
   }
+}
+
+/** Runs one of these commands to its end, as the program would. */
+export async function runAmong(commands: CommandTable, ...words: string[]) {
+  const terminal = new FakeTerminal();
+  const onStart = () => new AbortController().signal;
+  const status = await runProgram(words, { version: "1", commands, terminal, onStart });
+  return { status, stdout: terminal.stdout, stderr: terminal.stderr };
 }

@@ -14,18 +14,14 @@ import {
 import { type Entry, EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
-import { type CommandTable, runProgram } from "../../../lib/tools/cli/program.ts";
+import type { CommandTable } from "../../../lib/tools/cli/program.ts";
 import { openLog } from "../../consensus/storage/fixtures.ts";
-import { FakeTerminal } from "./fake_terminal.ts";
+import { temporaryDirectory } from "../../surroundings.ts";
+import { runAmong } from "./fake_terminal.ts";
 
 const commands: CommandTable = { inspect: () => import("../../../cmd/inspect.ts") };
 
-async function run(...words: string[]) {
-  const terminal = new FakeTerminal();
-  const onStart = () => new AbortController().signal;
-  const status = await runProgram(words, { version: "1", commands, terminal, onStart });
-  return { status, stdout: terminal.stdout, stderr: terminal.stderr };
-}
+const run = (...words: string[]) => runAmong(commands, ...words);
 
 const START_MS = Date.parse("2030-01-31T12:00:00Z");
 
@@ -81,70 +77,58 @@ function writeGroup(group: string, root: string, commit: number, ...lists: Entry
   log.close();
 }
 
-async function withDirectories(body: (one: string, two: string) => Promise<void>): Promise<void> {
-  const roots = [await Deno.makeTempDir(), await Deno.makeTempDir()];
-  try {
-    await body(roots[0], roots[1]);
-  } finally {
-    for (const root of roots) await Deno.remove(root, { recursive: true });
-  }
-}
-
 Deno.test("the state as of an entry or a time; what was replaced or is not committed does not count", async () => {
-  await withDirectories(async (root) => {
-    const wrong = deposits(100, 999, 999).slice(2);
-    write(root, 4, deposits(100), wrong, deposits(100, 20, 3, 4_000).slice(2));
-    const at = async (moment: string) => (await run("inspect", root, "--at", moment)).stdout;
-    assertStringIncludes(await at("2"), "account alice: 1.00");
-    assertStringIncludes(await at("3"), "account alice: 1.20");
-    assertStringIncludes(await at("99"), "atm after entry 4 of term 1, 2030-01-31T12:00:03.000Z");
-    assertStringIncludes(await at("99"), "account alice: 1.23");
-    assertStringIncludes(await at("99"), "1 more entry is stored");
-    assertStringIncludes(await at("2030-01-31T12:00:02Z"), "account alice: 1.20");
-    assertEquals((await run("inspect", root, "--at", "noon")).status, 2);
-  });
+  const root = temporaryDirectory();
+  const wrong = deposits(100, 999, 999).slice(2);
+  write(root, 4, deposits(100), wrong, deposits(100, 20, 3, 4_000).slice(2));
+  const at = async (moment: string) => (await run("inspect", root, "--at", moment)).stdout;
+  assertStringIncludes(await at("2"), "account alice: 1.00");
+  assertStringIncludes(await at("3"), "account alice: 1.20");
+  assertStringIncludes(await at("99"), "atm after entry 4 of term 1, 2030-01-31T12:00:03.000Z");
+  assertStringIncludes(await at("99"), "account alice: 1.23");
+  assertStringIncludes(await at("99"), "1 more entry is stored");
+  assertStringIncludes(await at("2030-01-31T12:00:02Z"), "account alice: 1.20");
+  assertEquals((await run("inspect", root, "--at", "noon")).status, 2);
 });
 
 Deno.test("two replicas are equal up to entries of different terms, or the first entry that differs is named", async () => {
-  await withDirectories(async (one, two) => {
-    write(one, 4, deposits(100, 20, 3));
-    const other = deposits(100, 20, 777).map((entry) =>
-      entry.index === 4 ? { ...entry, term: 2 } : entry
-    );
-    // Its commit index is older than what it has stored.
-    write(two, 1, other);
-    const equal = await run("inspect", "--diff", one, two);
-    assertEquals([equal.status, equal.stdout], [
-      0,
-      "atm: equal up to entry 3 (3 entries and the state after them)\n",
-    ]);
-  });
-  await withDirectories(async (one, two) => {
-    write(one, 4, deposits(100, 20, 3));
-    write(two, 4, deposits(100, 21, 3));
-    const { status, stdout } = await run("inspect", "--diff", one, two);
-    assertEquals(status, 1);
-    assertStringIncludes(stdout, "atm: entry 3 differs");
-    assertStringIncludes(stdout, "deposit 0.20 to alice");
-    assertStringIncludes(stdout, "deposit 0.21 to alice");
-    assertEquals((await run("inspect", "--diff", one)).status, 2);
-  });
+  const one = temporaryDirectory();
+  const two = temporaryDirectory();
+  write(one, 4, deposits(100, 20, 3));
+  const other = deposits(100, 20, 777).map((entry) =>
+    entry.index === 4 ? { ...entry, term: 2 } : entry
+  );
+  // Its commit index is older than what it has stored.
+  write(two, 1, other);
+  const equal = await run("inspect", "--diff", one, two);
+  assertEquals([equal.status, equal.stdout], [
+    0,
+    "atm: equal up to entry 3 (3 entries and the state after them)\n",
+  ]);
+  const third = temporaryDirectory();
+  write(third, 4, deposits(100, 21, 3));
+  const { status, stdout } = await run("inspect", "--diff", one, third);
+  assertEquals(status, 1);
+  assertStringIncludes(stdout, "atm: entry 3 differs");
+  assertStringIncludes(stdout, "deposit 0.20 to alice");
+  assertStringIncludes(stdout, "deposit 0.21 to alice");
+  assertEquals((await run("inspect", "--diff", one)).status, 2);
 });
 
 Deno.test("attack: a client stores what acts on the terminal of an operator who looks at the state", async () => {
-  await withDirectories(async (one, other) => {
-    const set = (value: string) => {
-      const fields = { key: utf8("k\x1b[2J"), value: utf8(value), ttlMs: null };
-      return entriesOf([
-        kvApp.encodeCommand({ op: "set", requestId: "r", ...fields }),
-      ]);
-    };
-    writeGroup("kv", one, 2, set("\x1b]0;title\x07\nkey b: 2"));
-    writeGroup("kv", other, 2, set("\u009b2J"));
-    const state = await run("inspect", one, "--at", "2");
-    assertStringIncludes(state.stdout, "  key k\\u{1b}[2J: \\u{1b}]0;title\\u{7}\\u{a}key b: 2\n");
-    const difference = await run("inspect", one, "--diff", other);
-    // deno-lint-ignore no-control-regex
-    assertEquals(/(?!\n)[\x00-\x1f\x7f-\x9f]/.test(state.stdout + difference.stdout), false);
-  });
+  const one = temporaryDirectory();
+  const other = temporaryDirectory();
+  const set = (value: string) => {
+    const fields = { key: utf8("k\x1b[2J"), value: utf8(value), ttlMs: null };
+    return entriesOf([
+      kvApp.encodeCommand({ op: "set", requestId: "r", ...fields }),
+    ]);
+  };
+  writeGroup("kv", one, 2, set("\x1b]0;title\x07\nkey b: 2"));
+  writeGroup("kv", other, 2, set("\u009b2J"));
+  const state = await run("inspect", one, "--at", "2");
+  assertStringIncludes(state.stdout, "  key k\\u{1b}[2J: \\u{1b}]0;title\\u{7}\\u{a}key b: 2\n");
+  const difference = await run("inspect", one, "--diff", other);
+  // deno-lint-ignore no-control-regex
+  assertEquals(/(?!\n)[\x00-\x1f\x7f-\x9f]/.test(state.stdout + difference.stdout), false);
 });

@@ -5,6 +5,7 @@ import { type PemKind, pemText } from "../../../lib/tools/credentials/pem.ts";
 import { clientSockets, ServerTls } from "../../../lib/tools/credentials/tls_files.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { temporaryDirectory, variable } from "../../surroundings.ts";
 
 const block = (label: string, body = "QQ==") =>
   `-----BEGIN ${label}-----\n${body}\n-----END ${label}-----\n`;
@@ -59,37 +60,27 @@ Deno.test("a file of another form is named with the command that converts it", (
 });
 
 Deno.test("--tls-ca system trusts what the system's own store has", async () => {
-  const directory = Deno.makeTempDirSync();
-  const before = Deno.env.get("SSL_CERT_FILE");
-  try {
-    const made = join(directory, "tls");
-    const { cert, key } = await issue(made, await openAuthority(made), "127.0.0.1", 2);
-    // What an administrator adds to the store, as far as this process sees it.
-    Deno.env.set("SSL_CERT_FILE", join(made, "ca.pem"));
-    const listener = ServerTls.from({ tlsCert: cert, tlsKey: key })!.sockets.listen("127.0.0.1:0");
-    const accepted = listener.accept();
-    const socket = await clientSockets({ tlsCa: "system" }).connect(listener.address);
-    assertEquals(socket.encrypted, true);
-    socket.close();
-    (await accepted).close();
-    listener.close();
-  } finally {
-    if (before === undefined) Deno.env.delete("SSL_CERT_FILE");
-    else Deno.env.set("SSL_CERT_FILE", before);
-    Deno.removeSync(directory, { recursive: true });
-  }
+  const directory = temporaryDirectory();
+
+  const made = join(directory, "tls");
+  const { cert, key } = await issue(made, await openAuthority(made), "127.0.0.1", 2);
+  // What an administrator adds to the store, as far as this process sees it.
+  using _ = variable("SSL_CERT_FILE", join(made, "ca.pem"));
+  const listener = ServerTls.from({ tlsCert: cert, tlsKey: key })!.sockets.listen("127.0.0.1:0");
+  const accepted = listener.accept();
+  const socket = await clientSockets({ tlsCa: "system" }).connect(listener.address);
+  assertEquals(socket.encrypted, true);
+  socket.close();
+  (await accepted).close();
+  listener.close();
 });
 
 Deno.test("files of the flags are read at the start, by clients as by servers", async () => {
-  const directory = Deno.makeTempDirSync();
-  try {
-    const made = join(directory, "tls");
-    const { cert, key } = await issue(made, await openAuthority(made), "127.0.0.1", 2);
-    assertThrows(() => clientSockets({ tlsCa: key }), TrilogError, "it has a key");
-    ServerTls.from({ tlsCert: cert, tlsKey: key, tlsCa: join(made, "ca.pem") });
-    const swapped = { tlsCert: key, tlsKey: cert };
-    assertThrows(() => ServerTls.from(swapped), TrilogError, "it has a key and no certificate");
-  } finally {
-    Deno.removeSync(directory, { recursive: true });
-  }
+  const directory = temporaryDirectory();
+  const made = join(directory, "tls");
+  const { cert, key } = await issue(made, await openAuthority(made), "127.0.0.1", 2);
+  assertThrows(() => clientSockets({ tlsCa: key }), TrilogError, "it has a key");
+  ServerTls.from({ tlsCert: cert, tlsKey: key, tlsCa: join(made, "ca.pem") });
+  const swapped = { tlsCert: key, tlsKey: cert };
+  assertThrows(() => ServerTls.from(swapped), TrilogError, "it has a key and no certificate");
 });

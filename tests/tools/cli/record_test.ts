@@ -17,20 +17,17 @@ import { Bank, bankLine } from "../../apps/bank/bank.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { Store } from "../../apps/kv/store.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
+import { temporaryDirectory } from "../../surroundings.ts";
 
 async function inFile(model: ModelName, test: (path: string) => Promise<void>) {
-  const directory = Deno.makeTempDirSync();
+  const directory = temporaryDirectory();
   const path = join(directory, "history.jsonl");
-  try {
-    await test(path);
-    const { operations } = readHistory(Deno.readTextFileSync(path));
-    assertEquals(checkHistory(operations, model).verdict, "linearizable");
-    return operations.map(({ f, key, input, outcome, output, error }) => {
-      return [f, key, input, outcome, output, error];
-    });
-  } finally {
-    Deno.removeSync(directory, { recursive: true });
-  }
+  await test(path);
+  const { operations } = readHistory(Deno.readTextFileSync(path));
+  assertEquals(checkHistory(operations, model).verdict, "linearizable");
+  return operations.map(({ f, key, input, outcome, output, error }) => {
+    return [f, key, input, outcome, output, error];
+  });
 }
 
 /** A machine that answers at once; while `lost`, its answers to commands get lost. */

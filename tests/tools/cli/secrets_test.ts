@@ -13,19 +13,13 @@ import { clientToken } from "../../../lib/consensus/net/keys.ts";
 import { defineCommand } from "../../../lib/tools/cli/command.ts";
 import { securityFlags } from "../../../lib/tools/cli/common_flags.ts";
 import { parseCommand } from "../../../lib/tools/cli/parse.ts";
+import { replaced, temporaryDirectory, variable } from "../../surroundings.ts";
 
 /** Runs with a state directory of its own and gives the test its path. */
 function withState(test: (directory: string) => void): void {
-  const directory = Deno.makeTempDirSync();
-  const before = Deno.env.get("XDG_STATE_HOME");
-  Deno.env.set("XDG_STATE_HOME", directory);
-  try {
-    test(directory);
-  } finally {
-    if (before === undefined) Deno.env.delete("XDG_STATE_HOME");
-    else Deno.env.set("XDG_STATE_HOME", before);
-    Deno.removeSync(directory, { recursive: true });
-  }
+  const directory = temporaryDirectory();
+  using _ = variable("XDG_STATE_HOME", directory);
+  test(directory);
 }
 
 function written(directory: string, text: string, mode = 0o600): string {
@@ -54,20 +48,19 @@ Deno.test("a secret has its name only when a power failure cannot empty it", () 
   const { linkSync, FsFile: { prototype } } = Deno;
   const { syncSync } = prototype;
   const calls: string[] = [];
-  prototype.syncSync = function () {
-    calls.push("sync");
-    syncSync.call(this);
-  };
-  Deno.linkSync = (from, to) => {
-    calls.push("link");
-    linkSync(from, to);
-  };
-  try {
-    withState(() => serverSecret({}, true));
-  } finally {
-    Object.assign(Deno, { linkSync });
-    prototype.syncSync = syncSync;
-  }
+  using _syncs = replaced(prototype, {
+    syncSync() {
+      calls.push("sync");
+      syncSync.call(this);
+    },
+  });
+  using _links = replaced(Deno, {
+    linkSync(from, to) {
+      calls.push("link");
+      linkSync(from, to);
+    },
+  });
+  withState(() => serverSecret({}, true));
   assertEquals(calls, ["sync", "link"]);
 });
 

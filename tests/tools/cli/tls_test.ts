@@ -18,11 +18,11 @@ import { systemClock } from "../../../lib/base/system_clock.ts";
 import { success } from "../../../lib/queue/http/message.ts";
 import { HttpServer } from "../../../lib/queue/http/system_server.ts";
 import { type Certificate, TlsSockets } from "../../../lib/consensus/net/tls.ts";
+import { temporaryDirectory } from "../../surroundings.ts";
 
-const root = Deno.makeTempDirSync();
+const root = temporaryDirectory();
 const authority = await openAuthority(join(root, "tls"));
 const authorityText = Deno.readTextFileSync(join(root, "tls/ca.pem"));
-globalThis.addEventListener("unload", () => Deno.removeSync(root, { recursive: true }));
 
 const program = findProgram("openssl", ["openssl"], ["version"]);
 

@@ -2,6 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { type CommandTable, runProgram } from "../../../lib/tools/cli/program.ts";
+import { replaced, temporaryFile } from "../../surroundings.ts";
 import { FakeTerminal } from "../cli/fake_terminal.ts";
 
 const commands: CommandTable = { lab: () => import("../../../cmd/lab.ts") };
@@ -12,7 +13,7 @@ function run(terminal: FakeTerminal, signal: AbortSignal, ...words: string[]): P
 }
 
 Deno.test("the lab serves one page to this machine, and exports the same", async () => {
-  const path = await Deno.makeTempFile({ suffix: ".html" });
+  const path = temporaryFile("lab.html");
   const end = new AbortController();
   try {
     assertEquals(await run(new FakeTerminal(), end.signal, "--export", path), 0);
@@ -29,22 +30,16 @@ Deno.test("the lab serves one page to this machine, and exports the same", async
     assertEquals(await serving, 0);
   } finally {
     end.abort();
-    await Deno.remove(path);
   }
 });
 
 Deno.test("a port that this user may not have is named, without a stack trace", async () => {
-  const { serve } = Deno;
   const refuse = () => {
     throw new Deno.errors.PermissionDenied("Permission denied (os error 13)");
   };
-  Object.assign(Deno, { serve: refuse });
+  using _ = replaced(Deno, { serve: refuse });
   const terminal = new FakeTerminal();
-  try {
-    assertEquals(await run(terminal, new AbortController().signal, "--port", "80"), 1);
-  } finally {
-    Object.assign(Deno, { serve });
-  }
+  assertEquals(await run(terminal, new AbortController().signal, "--port", "80"), 1);
   const state = "permission denied; choose another port with --port (invalid_argument)";
   assertEquals(terminal.stderr, `trilog: Cannot listen on 127.0.0.1:80: ${state}\n`);
 });

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { DEPLOYMENT_FAULT_KINDS } from "../../../lib/tools/sim/deployment/options.ts";
-import { simulate } from "../../../lib/tools/sim/simulate.ts";
+import { cleanRun } from "./clean_run.ts";
 
 const CLUSTER_SEEDS = 30;
 
@@ -10,10 +10,7 @@ Deno.test(`${CLUSTER_SEEDS} seeds of the whole cluster lose nothing and go on af
   const fired = new Set<string>();
   const sums: Record<string, number> = {};
   for (let seed = 101; seed <= 100 + CLUSTER_SEEDS; seed += 1) {
-    const { outcome, detail, faultsFired, operations } = await simulate(seed, {
-      options: { system: "cluster" },
-    });
-    assertEquals({ seed, outcome, detail }, { seed, outcome: "ok", detail: "" });
+    const { faultsFired, operations } = await cleanRun(seed, { system: "cluster" });
     Object.keys(faultsFired).forEach((fault) => fired.add(fault));
     for (const [name, count] of Object.entries(operations)) sums[name] = (sums[name] ?? 0) + count;
   }
@@ -43,17 +40,14 @@ const REGRESSIONS = [
 for (const [seed, kinds, fault] of REGRESSIONS) {
   Deno.test(`seed ${seed} of the cluster is clean: ${fault}`, async () => {
     const options = kinds === null ? DENSE : { ...DENSE, kinds };
-    const { outcome, detail } = await simulate(seed, { options });
-    assertEquals({ outcome, detail }, { outcome: "ok", detail: "" });
+    await cleanRun(seed, options);
   });
 }
 
 Deno.test("a partition is recovered although the lost leader's last word arrived after the first look", async () => {
-  const { outcome, detail } = await simulate(812_028, { options: { system: "cluster" } });
-  assertEquals({ outcome, detail }, { outcome: "ok", detail: "" });
+  await cleanRun(812_028, { system: "cluster" });
 });
 
 Deno.test("a manager that began again applies the first commands at the level of the others", async () => {
-  const { outcome, detail } = await simulate(3_012, { options: { system: "cluster" } });
-  assertEquals({ outcome, detail }, { outcome: "ok", detail: "" });
+  await cleanRun(3_012, { system: "cluster" });
 });

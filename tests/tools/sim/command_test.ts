@@ -7,18 +7,14 @@ import {
   assertNotEquals,
   assertStringIncludes,
 } from "@std/assert";
-import { type CommandTable, runProgram } from "../../../lib/tools/cli/program.ts";
+import type { CommandTable } from "../../../lib/tools/cli/program.ts";
 import { simulate } from "../../../lib/tools/sim/simulate.ts";
-import { FakeTerminal } from "../cli/fake_terminal.ts";
+import { temporaryFile } from "../../surroundings.ts";
+import { runAmong } from "../cli/fake_terminal.ts";
 
 const commands: CommandTable = { sim: () => import("../../../cmd/sim.ts") };
 
-async function run(...words: string[]) {
-  const terminal = new FakeTerminal();
-  const onStart = () => new AbortController().signal;
-  const status = await runProgram(["sim", ...words], { version: "1", commands, terminal, onStart });
-  return { status, stdout: terminal.stdout, stderr: terminal.stderr };
-}
+const run = (...words: string[]) => runAmong(commands, "sim", ...words);
 
 Deno.test("sim prints the seed first and last, and the trace hash of the run", async () => {
   const { status, stdout } = await run("--seed", "7");
@@ -45,15 +41,11 @@ Deno.test("sim --system runs another system, whose traces are its own", async ()
 });
 
 async function tracedLines(...words: string[]) {
-  const path = await Deno.makeTempFile();
-  try {
-    const { status, stdout } = await run(...words, "--trace", path);
-    assertEquals(status, 0);
-    const lines = (await Deno.readTextFile(path)).trim().split("\n");
-    return { lines, hash: /^trace (\w+)$/m.exec(stdout)![1] };
-  } finally {
-    await Deno.remove(path);
-  }
+  const path = temporaryFile("trace");
+  const { status, stdout } = await run(...words, "--trace", path);
+  assertEquals(status, 0);
+  const lines = (await Deno.readTextFile(path)).trim().split("\n");
+  return { lines, hash: /^trace (\w+)$/m.exec(stdout)![1] };
 }
 
 Deno.test("sim --trace writes every event, with the kind, term and entries of each frame", async () => {
@@ -84,15 +76,11 @@ Deno.test("sim refuses an unknown fault and a trace of several runs", async () =
 });
 
 Deno.test("sim --html writes a page with the last run in it, and none of a whole cluster", async () => {
-  const path = await Deno.makeTempFile({ suffix: ".html" });
-  try {
-    const { status } = await run("--seed", "1", "--runs", "2", "--faults", "crash", "--html", path);
-    assertEquals(status, 0);
-    const page = await Deno.readTextFile(path);
-    assertStringIncludes(page, 'data-run="world=sim&amp;system=atm&amp;seed=2&amp;faults=crash"');
-  } finally {
-    await Deno.remove(path);
-  }
+  const path = temporaryFile("run.html");
+  const { status } = await run("--seed", "1", "--runs", "2", "--faults", "crash", "--html", path);
+  assertEquals(status, 0);
+  const page = await Deno.readTextFile(path);
+  assertStringIncludes(page, 'data-run="world=sim&amp;system=atm&amp;seed=2&amp;faults=crash"');
   const refused = await run("--seed", "1", "--system", "cluster", "--html", path);
   assertEquals(refused.status, 2);
   assertStringIncludes(refused.stderr, "Cannot write --html of system cluster");

@@ -2,15 +2,12 @@
 
 import { assert, assertEquals } from "@std/assert";
 import type { SimOptions } from "../../../lib/tools/sim/options.ts";
-import { type SimResult, simulate } from "../../../lib/tools/sim/simulate.ts";
+import type { SimResult } from "../../../lib/tools/sim/simulate.ts";
+import { cleanRun } from "./clean_run.ts";
 
 async function run(seeds: number, options: Partial<SimOptions>): Promise<SimResult[]> {
   const results: SimResult[] = [];
-  for (let seed = 1; seed <= seeds; seed += 1) {
-    const result = await simulate(seed, { options });
-    assertEquals([seed, result.outcome, result.detail], [seed, "ok", ""]);
-    results.push(result);
-  }
+  for (let seed = 1; seed <= seeds; seed += 1) results.push(await cleanRun(seed, options));
   return results;
 }
 

@@ -1,7 +1,6 @@
 /** Seeds that once found a fault, with the fault that each shows when it is put back. */
 
-import { assertEquals } from "@std/assert";
-import { simulate } from "../../../lib/tools/sim/simulate.ts";
+import { cleanRun } from "./clean_run.ts";
 
 const SEEDS = [
   [
@@ -54,7 +53,6 @@ const SEEDS = [
 
 for (const [system, seed, fault] of SEEDS) {
   Deno.test(`seed ${seed} of ${system} is clean: ${fault}`, async () => {
-    const { outcome, detail } = await simulate(seed, { options: { system } });
-    assertEquals({ outcome, detail }, { outcome: "ok", detail: "" });
+    await cleanRun(seed, { system });
   });
 }

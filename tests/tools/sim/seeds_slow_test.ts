@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { FAULT_KINDS, SYSTEMS } from "../../../lib/tools/sim/options.ts";
 import { DENSE_FROM } from "../../../lib/tools/sim/seed_options.ts";
 import { type SimResult, simulate } from "../../../lib/tools/sim/simulate.ts";
+import { cleanRun } from "./clean_run.ts";
 
 const SEEDS = 200;
 
@@ -18,8 +19,7 @@ Deno.test(`${SEEDS} seeds keep every invariant, lose nothing and go on after hea
   let acknowledged = 0;
   let reads = 0;
   for (const seed of seeds(SEEDS)) {
-    const { outcome, detail, faultsFired, operations } = await simulate(seed);
-    assertEquals({ seed, outcome, detail }, { seed, outcome: "ok", detail: "" });
+    const { faultsFired, operations } = await cleanRun(seed);
     Object.keys(faultsFired).forEach((fault) => fired.add(fault));
     acknowledged += operations.acknowledged;
     reads += operations.reads;
@@ -42,9 +42,7 @@ for (const [system, fault] of OTHERS) {
     const sums: Record<string, number> = {};
     let fired = 0;
     for (const seed of seeds(OTHER_SEEDS)) {
-      const result = await simulate(seed, { options: { system } });
-      const { outcome, detail, operations, faultsFired } = result;
-      assertEquals({ seed, outcome, detail }, { seed, outcome: "ok", detail: "" });
+      const { operations, faultsFired } = await cleanRun(seed, { system });
       fired += faultsFired[fault] ?? 0;
       for (const [name, count] of Object.entries(operations)) {
         sums[name] = (sums[name] ?? 0) + count;

@@ -2,10 +2,11 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import { type CommandTable, runProgram } from "../../../lib/tools/cli/program.ts";
+import type { CommandTable } from "../../../lib/tools/cli/program.ts";
 import { TlaTrace } from "../../../lib/tools/sim/tla_trace.ts";
-import { FakeTerminal } from "../cli/fake_terminal.ts";
+import { runAmong } from "../cli/fake_terminal.ts";
 import { TestCluster } from "../../consensus/multiraft/cluster.ts";
+import { temporaryFile } from "../../surroundings.ts";
 import { checkTrace } from "./tla/check.ts";
 import type {
   Position,
@@ -20,16 +21,9 @@ import { NotAllowed } from "./tla/world.ts";
 const commands: CommandTable = { sim: () => import("../../../cmd/sim.ts") };
 
 async function traceOf(...words: string[]): Promise<{ status: number; lines: string[] }> {
-  const terminal = new FakeTerminal();
-  const onStart = () => new AbortController().signal;
-  const path = Deno.makeTempFileSync();
-  try {
-    const all = ["sim", ...words, "--tla", path];
-    const status = await runProgram(all, { version: "1", commands, terminal, onStart });
-    return { status, lines: Deno.readTextFileSync(path).trimEnd().split("\n") };
-  } finally {
-    Deno.removeSync(path);
-  }
+  const path = temporaryFile("raft.jsonl");
+  const { status } = await runAmong(commands, "sim", ...words, "--tla", path);
+  return { status, lines: Deno.readTextFileSync(path).trimEnd().split("\n") };
 }
 
 /** Seeds of which the first ones show every action. */
