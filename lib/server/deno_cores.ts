@@ -19,6 +19,7 @@ import {
   removeBrokerMethod,
 } from "../queue/protocol/mod.ts";
 import { Child, type ChildSpec } from "../tools/cli/children.ts";
+import { exists } from "../tools/cli/deno_text_file.ts";
 
 /** The port of the next core is this much higher. */
 const PORTS_APART = 100;
@@ -217,14 +218,4 @@ function addressOf(first: string, number: number): string {
     hostname,
     port: port === 0 ? 0 : port + (number - 1) * PORTS_APART,
   });
-}
-
-function exists(path: string): boolean {
-  try {
-    Deno.statSync(path);
-    return true;
-  } catch (thrown) {
-    if (thrown instanceof Deno.errors.NotFound) return false;
-    throw thrown;
-  }
 }

@@ -1,11 +1,10 @@
 /** The file that `--record` names: events of one or several processes, as `trilog check` reads them. */
 
 import { utf8 } from "../../base/bytes.ts";
-import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { jsonLine, Recorder } from "../check/recorder.ts";
-import { systemState } from "../cli/system_errors.ts";
+import { attempt } from "../cli/system_errors.ts";
 
 export const recordFlag = {
   type: "path",
@@ -40,8 +39,10 @@ export class RecordFile {
   constructor(private readonly path: string, program: string) {
     this.prefix = `${program}-${randomIdentity()}`;
     const open = () => Deno.openSync(path, { append: true, create: true });
-    this.file = this.attempt("usage", open);
-    this.recorder = new Recorder((event) => this.attempt("disk_failed", () => this.append(event)));
+    this.file = attempt("usage", `record in ${this.path}`, open);
+    this.recorder = new Recorder((event) =>
+      attempt("disk_failed", `record in ${this.path}`, () => this.append(event))
+    );
   }
 
   /** A name for a client that has nothing under way. */
@@ -63,15 +64,6 @@ export class RecordFile {
       for (let at = 0; at < line.length;) at += this.file.writeSync(line.subarray(at));
     } finally {
       this.file.unlockSync();
-    }
-  }
-
-  private attempt<T>(code: ErrorCode, run: () => T): T {
-    try {
-      return run();
-    } catch (thrown) {
-      const message = `Cannot record in ${this.path}: ${systemState(thrown)}`;
-      throw new TrilogError(code, message, { cause: thrown });
     }
   }
 }

@@ -14,6 +14,7 @@ import { groupPositions } from "../../queue/client/group_offsets.ts";
 import { describeWork } from "../../queue/client/work_groups.ts";
 import { describeGroupMethod } from "../../queue/protocol/mod.ts";
 import { HistoryRecorder } from "../check/recorder.ts";
+import { lastText } from "../cli/lines.ts";
 import { type AppJudgement, judgeApp } from "./app_verdict.ts";
 import { Fleet } from "./fleet.ts";
 import { Ports } from "./ports.ts";
@@ -156,7 +157,7 @@ class Trial {
       // A group of its own: what it has started ends with it.
       detached: true,
     }).spawn();
-    const errors = lastOf(process.stderr);
+    const errors = lastText(process.stderr, SHOWN_CHARACTERS);
     const watch = async () => {
       while (this.process === process) {
         await sleep(systemClock, PAUSE_MS);
@@ -173,7 +174,7 @@ class Trial {
     const { code } = await process.status;
     this.process = null;
     await watching;
-    return { code, errors: await errors };
+    return { code, errors: (await errors).trim() };
   }
 
   private said(line: string): void {
@@ -226,13 +227,4 @@ async function hasFinished(client: Client): Promise<boolean> {
   const described = await client.managers.request(describeGroupMethod, request, REQUEST_MS);
   const positions = await groupPositions(client, described);
   return positions.length === PARTITIONS && positions.every(({ lag }) => lag === 0);
-}
-
-/** The end of what a program says on standard error. */
-async function lastOf(stream: ReadableStream<Uint8Array>): Promise<string> {
-  let text = "";
-  for await (const part of stream.pipeThrough(new TextDecoderStream())) {
-    text = (text + part).slice(-SHOWN_CHARACTERS);
-  }
-  return text.trim();
 }

@@ -1,7 +1,6 @@
 /** Text files that flags and arguments name, read and written. */
 
-import { TrilogError } from "../../base/errors.ts";
-import { systemState } from "./system_errors.ts";
+import { attempt } from "./system_errors.ts";
 import { fileText } from "../../base/text_encoding.ts";
 
 /**
@@ -14,20 +13,21 @@ export function readTextFile(path: string, name: string = path): string {
 
 /** The bytes of a file; throws `usage` where it cannot be read. */
 export function readBytes(path: string, name: string = path): Uint8Array {
-  try {
-    return Deno.readFileSync(path);
-  } catch (thrown) {
-    const message = `Cannot read ${name}: ${systemState(thrown)}`;
-    throw new TrilogError("usage", message, { cause: thrown });
-  }
+  return attempt("usage", `read ${name}`, () => Deno.readFileSync(path));
 }
 
 /** Writes a file anew; throws `usage` where that is not possible. */
 export function writeTextFile(path: string, text: string): void {
+  attempt("usage", `write ${path}`, () => Deno.writeTextFileSync(path, text));
+}
+
+/** Throws where the system does not say. */
+export function exists(path: string): boolean {
   try {
-    Deno.writeTextFileSync(path, text);
+    Deno.statSync(path);
+    return true;
   } catch (thrown) {
-    const message = `Cannot write ${path}: ${systemState(thrown)}`;
-    throw new TrilogError("usage", message, { cause: thrown });
+    if (thrown instanceof Deno.errors.NotFound) return false;
+    throw thrown;
   }
 }

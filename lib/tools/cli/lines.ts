@@ -138,3 +138,15 @@ function lineTooLong(number: number, maxBytes: number): TrilogError {
     `Cannot read line ${number}: it is longer than ${formatSize(maxBytes)}`,
   );
 }
+
+/** The end of what a program says: it may write without end. */
+export async function lastText(
+  stream: ReadableStream<Uint8Array<ArrayBuffer>>,
+  characters: number,
+): Promise<string> {
+  let text = "";
+  for await (const part of stream.pipeThrough(new TextDecoderStream())) {
+    text = (text + part).slice(-characters);
+  }
+  return text;
+}

@@ -29,6 +29,16 @@ export function systemState(thrown: unknown): string {
   return state === undefined ? text : state.charAt(0).toLowerCase() + state.slice(1);
 }
 
+/** What `run` returns; where the system refuses, throws `Cannot <act>: <state>` with this code. */
+export function attempt<T>(code: ErrorCode, act: string, run: () => T): T {
+  try {
+    return run();
+  } catch (thrown) {
+    if (thrown instanceof TrilogError) throw thrown;
+    throw new TrilogError(code, `Cannot ${act}: ${systemState(thrown)}`, { cause: thrown });
+  }
+}
+
 /**
  * The failure that an error of the operating system means where no command has foreseen it; null
  * for any other error.

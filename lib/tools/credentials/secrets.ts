@@ -18,7 +18,7 @@ import type { securityFlags } from "../cli/common_flags.ts";
 import { stateFile } from "../cli/deno_history_file.ts";
 import type { FlagValues } from "../cli/flags.ts";
 import { systemState } from "../cli/system_errors.ts";
-import { readTextFile } from "../cli/deno_text_file.ts";
+import { exists, readTextFile } from "../cli/deno_text_file.ts";
 
 /** Random bytes of a secret that is made here. */
 const SECRET_BYTES = 32;
@@ -170,16 +170,6 @@ function madeSecret(): string {
 function syncFile(path: string): void {
   using file = Deno.openSync(path, { write: true });
   file.syncSync();
-}
-
-function exists(path: string): boolean {
-  try {
-    Deno.statSync(path);
-    return true;
-  } catch (thrown) {
-    if (thrown instanceof Deno.errors.NotFound) return false;
-    throw thrown;
-  }
 }
 
 function usage(state: string): TrilogError {

@@ -9,7 +9,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { suggestion } from "../../base/suggest.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
-import { systemState } from "../cli/system_errors.ts";
+import { attempt } from "../cli/system_errors.ts";
 import { failureOf } from "../failure/failure.ts";
 import { pageParts } from "../lab/deno_page.ts";
 import { pageHtml, type PageParts } from "../lab/page_html.ts";
@@ -86,11 +86,7 @@ function pseudonymsFor(count: number): string[] {
 }
 
 function makeFolder(path: string): void {
-  try {
-    Deno.mkdirSync(path, { recursive: true });
-  } catch (thrown) {
-    throw new TrilogError("invalid_argument", `Cannot make ${path}: ${systemState(thrown)}`);
-  }
+  attempt("invalid_argument", `make ${path}`, () => Deno.mkdirSync(path, { recursive: true }));
 }
 
 function write(folder: string, name: string, text: string): void {

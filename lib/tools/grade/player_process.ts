@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
+import { lastText } from "../cli/lines.ts";
 import { roundedDuration } from "../cli/units.ts";
 import { type PlayedScenario, type PlayRequest, unplayed } from "./results.ts";
 
@@ -86,7 +87,7 @@ async function runPlayer(options: PlayerOptions, files: Files, scenarios: Wanted
     });
   };
   let timer = watch();
-  const errors = endOf(process.stderr);
+  const errors = lastText(process.stderr, KEPT_CHARACTERS);
   const writer = process.stdin.getWriter();
   const request: PlayRequest = { token, ...files, scenarios };
   await writer.write(new TextEncoder().encode(JSON.stringify(request))).catch(() => {});
@@ -122,15 +123,6 @@ function kill(process: Deno.ChildProcess): void {
   } catch {
     // It has ended already.
   }
-}
-
-/** A program may write without end. */
-async function endOf(stream: ReadableStream<Uint8Array>): Promise<string> {
-  let text = "";
-  for await (const part of stream.pipeThrough(new TextDecoderStream())) {
-    text = (text + part).slice(-KEPT_CHARACTERS);
-  }
-  return text;
 }
 
 /** The line in which a process that fails says why, and its place in the submission. */

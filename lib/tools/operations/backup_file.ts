@@ -25,7 +25,7 @@ import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { topicOptions } from "../../queue/protocol/topic_options.ts";
 import { userRecord } from "../../queue/protocol/users.ts";
 import { HOMES_SINCE, savedLane, workSettings } from "../../queue/protocol/work.ts";
-import { systemState } from "../cli/system_errors.ts";
+import { attempt } from "../cli/system_errors.ts";
 
 const MAGIC = utf8("trilogBK");
 const PREAMBLE_BYTES = 12;
@@ -292,11 +292,5 @@ function removeIfThere(path: string): void {
 }
 
 function onFile<T>(act: string, run: () => T): T {
-  try {
-    return run();
-  } catch (thrown) {
-    if (thrown instanceof TrilogError) throw thrown;
-    const message = `Cannot ${act}: ${systemState(thrown)}`;
-    throw new TrilogError("invalid_argument", message, { cause: thrown });
-  }
+  return attempt("invalid_argument", act, run);
 }

@@ -2,12 +2,11 @@
 
 import { displayText, utf8 } from "../../base/bytes.ts";
 import { type Timer } from "../../base/clock.ts";
-import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { textChunks } from "../../base/text_encoding.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { lineContent, readLineBatches } from "../cli/lines.ts";
-import { systemState } from "../cli/system_errors.ts";
+import { attempt } from "../cli/system_errors.ts";
 import { Receipts } from "./receipts.ts";
 
 /** Receipts are written so long after the first of them came. */
@@ -19,7 +18,7 @@ export class ReceiptFile {
   private timer: Timer | null = null;
 
   constructor(private readonly path: string, private readonly onFailed: (error: unknown) => void) {
-    this.file = attempt("usage", "write", path, () => {
+    this.file = attempt("usage", `write receipts in ${path}`, () => {
       return Deno.openSync(path, { append: true, create: true });
     });
   }
@@ -35,7 +34,7 @@ export class ReceiptFile {
     const bytes = utf8(this.lines.join(""));
     this.lines = [];
     try {
-      attempt("disk_failed", "write", this.path, () => {
+      attempt("disk_failed", `write receipts in ${this.path}`, () => {
         for (let at = 0; at < bytes.length;) at += this.file.writeSync(bytes.subarray(at));
       });
     } catch (thrown) {
@@ -46,25 +45,16 @@ export class ReceiptFile {
   /** All receipts are on the disk when it returns. */
   close(): void {
     this.write();
-    attempt("disk_failed", "write", this.path, () => this.file.syncSync());
+    attempt("disk_failed", `write receipts in ${this.path}`, () => this.file.syncSync());
     this.file.close();
   }
 }
 
 export async function readReceipts(path: string): Promise<Receipts> {
   const receipts = new Receipts();
-  const file = attempt("usage", "read", path, () => Deno.openSync(path));
+  const file = attempt("usage", `read receipts in ${path}`, () => Deno.openSync(path));
   for await (const lines of readLineBatches(textChunks(file.readable), limits.recordBytes)) {
     for (const line of lines) receipts.add(displayText(lineContent(line)));
   }
   return receipts;
-}
-
-function attempt<T>(code: ErrorCode, act: string, path: string, run: () => T): T {
-  try {
-    return run();
-  } catch (thrown) {
-    const message = `Cannot ${act} receipts in ${path}: ${systemState(thrown)}`;
-    throw new TrilogError(code, message, { cause: thrown });
-  }
 }
