@@ -2,13 +2,17 @@
 
 import { TrilogError } from "../lib/base/errors.ts";
 
-/** The code that `act` is refused with, or "none". Any other error passes. */
-export function codeOf(act: () => unknown): string {
+/** What `act` returns, or the code that it is refused with. Any other error passes. */
+export function orCode<T>(act: () => T): T | string {
   try {
-    act();
+    return act();
   } catch (thrown) {
     if (thrown instanceof TrilogError) return thrown.code;
     throw thrown;
   }
-  return "none";
+}
+
+/** That code, or "none". */
+export function codeOf(act: () => unknown): string {
+  return orCode(() => (act(), "none"));
 }

@@ -17,6 +17,7 @@ import {
   type TopicMetadata,
 } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../virtual_time.ts";
+import { topicOf } from "./topic_metadata.ts";
 
 /** A manager and a broker with one topic, on virtual time. */
 class World implements Caller {
@@ -31,7 +32,7 @@ class World implements Caller {
   brokers: readonly BrokerMetadata[] = [
     { id: "b1", replicaId: "r1", address: "b1:1", rack: "", alive: true },
   ];
-  topic: TopicMetadata = topicOf("p/1/0");
+  topic: TopicMetadata = topicOf("t", 1, 1);
   asked = 0;
   /** Whether the connections are. */
   closed = false;
@@ -82,12 +83,6 @@ class World implements Caller {
 const closedError = new TrilogError("unavailable", "Cannot reach b1:1: this client was closed", {
   retryable: false,
 });
-
-function topicOf(groupId: string): TopicMetadata {
-  const replicas = { replicas: ["r1"], leader: "r1", leaderTerm: 1 };
-  const settings = { retentionBytes: 0, retentionMs: 0 };
-  return { name: "t", settings, partitions: [{ partition: 0, groupId, epoch: 1, ...replicas }] };
-}
 
 Deno.test("a partition none of whose brokers is in the cluster is unavailable, and used once one is", async () => {
   const world = new World();
@@ -140,14 +135,14 @@ Deno.test("a reader begins in the topic there is, though the client knew the one
   const world = new World();
   const { client } = world;
   await world.clock.settle(client.offset("t", 0, "latest"));
-  world.topic = topicOf("p/2/0");
+  world.topic = topicOf("t", 1, 2);
   world.version += 1;
   const pin = { groupId: null };
   const request = { at: "earliest", timeMs: 0 } as const;
   const ask = () =>
     client.partitionRequest("t", 0, listOffsetsMethod, request, { deadlineMs: 5_000, pin });
   assertEquals([(await world.clock.settle(ask())).offset, pin.groupId], [7, "p/2/0"]);
-  world.topic = topicOf("p/3/0");
+  world.topic = topicOf("t", 1, 3);
   world.version += 1;
   const { code } = await assertRejects(() => world.clock.settle(ask()), TrilogError);
   assertEquals(code, "topic_replaced");
@@ -157,7 +152,7 @@ Deno.test("a request for the present topic is not refused by what the client kno
   const world = new World();
   const { client } = world;
   await world.clock.settle(client.offset("t", 0, "latest"));
-  world.topic = topicOf("p/2/0");
+  world.topic = topicOf("t", 1, 2);
   world.version += 1;
   const request = { at: "latest", timeMs: 0 } as const;
   const asked = client.partitionRequest("t", 0, listOffsetsMethod, request, {

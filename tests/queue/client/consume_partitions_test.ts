@@ -75,7 +75,7 @@ function linesOf(terminal: FakeTerminal): string[] {
 }
 
 Deno.test("following a partition for thousands of fetches leaves nothing on the signal", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const { terminal, options, controller } = runOf(world, [0], { follow: true });
   const { signal } = controller;
   let listeners = 0;
@@ -102,11 +102,10 @@ Deno.test("following a partition for thousands of fetches leaves nothing on the 
   await world.settle(running);
   assert(added > 300, `${added} fetches were waited for`);
   assertEquals([most, listeners], [1, 0]);
-  await world.end();
 });
 
 Deno.test("with follow an outage ends nothing, however long it lasts", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const { terminal, options, controller } = runOf(world, [0], { follow: true });
   const running = consumePartitions(queueOf(world), options);
   world.partition("t", 0).produce("before");
@@ -120,7 +119,6 @@ Deno.test("with follow an outage ends nothing, however long it lasts", async () 
   assertEquals(linesOf(terminal), ["before", "after"]);
   controller.abort();
   await world.settle(running);
-  await world.end();
 });
 
 Deno.test("with follow the first offset is waited for, until the signal; without, it is given up", async () => {
@@ -156,7 +154,7 @@ Deno.test("with follow the first offset is waited for, until the signal; without
 });
 
 Deno.test("with follow the messages of partitions that are added later are printed, too", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const topic = () => world.managers.servers.get("m1")!.machine.state.topics.get("t");
   const count = () => topic()?.partitions.length ?? null;
   const added = { clock: world.clock, count };
@@ -178,11 +176,10 @@ Deno.test("with follow the messages of partitions that are added later are print
   assertEquals(linesOf(terminal), ["first", "added"]);
   controller.abort();
   await world.settle(running);
-  await world.end();
 });
 
 Deno.test("from an offset beyond the end nothing is printed until a message has it", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const position = { kind: "offset", offset: 3 } as const;
   world.partition("t", 0).produce("m0", "m1");
   const ending = runOf(world, [0], { position });
@@ -197,11 +194,10 @@ Deno.test("from an offset beyond the end nothing is printed until a message has 
   assertEquals(linesOf(following.terminal), ["m3", "m4"]);
   following.controller.abort();
   await world.settle(running);
-  await world.end();
 });
 
 Deno.test("a position before the end counts offsets of each partition, down to the first", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   world.partition("t", 0).produce("a0", "a1", "a2");
   world.partition("t", 1).produce("b0");
   const { terminal, options } = runOf(world, [0, 1], {
@@ -209,11 +205,10 @@ Deno.test("a position before the end counts offsets of each partition, down to t
   });
   await world.settle(consumePartitions(queueOf(world), options));
   assertEquals(linesOf(terminal).sort(), ["a1", "a2", "b0"]);
-  await world.end();
 });
 
 Deno.test("the last messages are those of all partitions together, by time", async () => {
-  const world = await worldWith(3);
+  await using world = await worldWith(3);
   world.partition("t", 0).produceAt(10, "a10");
   world.partition("t", 1).produceAt(20, "b20");
   world.partition("t", 0).produceAt(30, "a30");
@@ -235,11 +230,10 @@ Deno.test("the last messages are those of all partitions together, by time", asy
   assertEquals(linesOf(terminal), ["a30", "c40"]);
   controller.abort();
   await world.settle(running);
-  await world.end();
 });
 
 Deno.test("messages that come while a position before the end is looked up take no place of others", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   world.partition("t", 0).produce("1", "2", "3");
   const queue = queueOf(world);
   const busy: Queue = {
@@ -257,5 +251,4 @@ Deno.test("messages that come while a position before the end is looked up take 
   const last = runOf(world, [0]);
   await world.settle(consumeLast(busy, 8, last.options));
   assertEquals(linesOf(last.terminal).length, 8);
-  await world.end();
 });

@@ -2,6 +2,7 @@
 
 import { type Clock, sleep, type Timer } from "../../../lib/base/clock.ts";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { Changes } from "../../../lib/base/changes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -37,9 +38,11 @@ export class FakePartition {
   /** Groups' claims, in order: `member@generation`. */
   readonly claims: string[] = [];
   private batches: { readonly index: number; readonly bytes: Uint8Array }[] = [];
-  private readonly waiting = new Set<() => void>();
+  private readonly changes: Changes;
 
-  constructor(private readonly clock: Clock) {}
+  constructor(clock: Clock) {
+    this.changes = new Changes(clock);
+  }
 
   get machine(): PartitionMachine {
     return this.applier.machine;
@@ -54,7 +57,7 @@ export class FakePartition {
     const base = this.machine.endOffset;
     this.applier.data(batchOf(count));
     this.batches.push({ index: this.applier.index, bytes: emptyBatch(base, base + count, 1) });
-    for (const wake of [...this.waiting]) wake();
+    this.changes.notify();
   }
 
   /** Messages with this timestamp. */
@@ -66,7 +69,7 @@ export class FakePartition {
     this.applier.data(bytes.slice());
     patchBaseOffset(bytes, base, 1);
     this.batches.push({ index: this.applier.index, bytes });
-    for (const wake of [...this.waiting]) wake();
+    this.changes.notify();
   }
 
   /** Retention drops everything before the last batch. */
@@ -91,7 +94,7 @@ export class FakePartition {
       const state = `it goes from ${startOffset} to ${endOffset}`;
       throw new TrilogError("offset_out_of_range", `Cannot fetch at ${offset}: ${state}`);
     }
-    if (offset === endOffset) await this.more(maxWaitMs);
+    if (offset === endOffset) await this.changes.wait(() => true, maxWaitMs);
     const found = this.batches.filter(({ bytes }) => {
       const { baseOffset, count } = readBatchHeader(bytes);
       return baseOffset + count > offset;
@@ -101,18 +104,6 @@ export class FakePartition {
       startOffset: this.machine.startOffset,
       endOffset: this.machine.endOffset,
     };
-  }
-
-  private more(longestMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = () => {
-        timer.cancel();
-        this.waiting.delete(wake);
-        resolve();
-      };
-      const timer = this.clock.after(longestMs, wake);
-      this.waiting.add(wake);
-    });
   }
 }
 
@@ -269,7 +260,7 @@ export class World {
   }
 
   /** Ends everything that was begun. */
-  async end(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     this.loss = 0;
     this.loses = () => false;
     for (const { process, consumer } of this.members) {

@@ -7,6 +7,7 @@ import { LeaderWatch } from "../../../lib/queue/client/leader_watch.ts";
 import { leadersMethod } from "../../../lib/queue/protocol/mod.ts";
 import { type Route, Routing } from "../../../lib/queue/client/routing.ts";
 import { VirtualClock } from "../../virtual_time.ts";
+import { topicOf } from "./topic_metadata.ts";
 
 const PARTITIONS = 20;
 
@@ -24,18 +25,7 @@ class World {
     this.routing.update({
       clusterId: "c",
       version: 1,
-      topics: [{
-        name: "t",
-        settings: { retentionBytes: 0, retentionMs: 0 },
-        partitions: Array.from({ length: PARTITIONS }, (_, partition) => ({
-          partition,
-          groupId: `p/1/${partition}`,
-          epoch: 1,
-          replicas: ids,
-          leader: "b1",
-          leaderTerm: 1,
-        })),
-      }],
+      topics: [topicOf("t", PARTITIONS, 1, { replicas: ids, leader: "b1" })],
       brokers: ids.map((id) => ({ id, replicaId: id, address: `${id}:1`, rack: "", alive: true })),
       managers: [],
     });

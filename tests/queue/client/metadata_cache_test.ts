@@ -14,23 +14,9 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { Routing } from "../../../lib/queue/client/routing.ts";
 import { VirtualClock } from "../../virtual_time.ts";
+import { topicOf } from "./topic_metadata.ts";
 
 const broker = { id: "b1", replicaId: "r1", address: "b1:1", rack: "", alive: true };
-
-function topic(name: string, partitions: number, number = 1): TopicMetadata {
-  return {
-    name,
-    settings: { retentionBytes: 0, retentionMs: 0 },
-    partitions: Array.from({ length: partitions }, (_, partition) => ({
-      partition,
-      groupId: `p/${number}/${partition}`,
-      epoch: 1,
-      replicas: ["r1"],
-      leader: "r1",
-      leaderTerm: 1,
-    })),
-  };
-}
 
 /** Managers that count what they are asked, on virtual time. */
 class World {
@@ -50,7 +36,7 @@ class World {
   present: readonly ManagerMetadata[] = [];
   /** As the client knows them. */
   known: readonly string[] = [];
-  topics = new Map([["t", topic("t", 2)], ["other", topic("other", 500, 2)]]);
+  topics = new Map([["t", topicOf("t", 2)], ["other", topicOf("other", 500, 2)]]);
   readonly cache: MetadataCache;
 
   constructor() {
@@ -118,7 +104,7 @@ Deno.test("a change is known within seconds where the topic is used", async () =
   const world = new World();
   await world.clock.settle(world.cache.topic("t", 1_000));
   await world.run(5_000);
-  world.change(topic("t", 8));
+  world.change(topicOf("t", 8));
   let tookMs = 0;
   while (world.cache.known("t")!.partitions.length === 2) {
     tookMs += 100;
@@ -130,7 +116,7 @@ Deno.test("a change is known within seconds where the topic is used", async () =
 Deno.test("a topic that comes into use later is as new as the others", async () => {
   const world = new World();
   await world.clock.settle(world.cache.topic("t", 1_000));
-  world.change(topic("other", 501, 2));
+  world.change(topicOf("other", 501, 2));
   await world.clock.settle(world.cache.update("linearizable", 1_000));
   const found = await world.clock.settle(world.cache.topic("other", 1_000));
   assertEquals(found.partitions.length, 501);
@@ -155,7 +141,7 @@ Deno.test("a topic that does not exist is looked for each time, and one that is 
   const world = new World();
   const missing = () => world.clock.settle(world.cache.topic("new", 1_000));
   assertEquals((await assertRejects(missing, TrilogError)).code, "no_such_topic");
-  world.change(topic("new", 3, 3));
+  world.change(topicOf("new", 3, 3));
   assertEquals((await missing()).partitions.length, 3);
 });
 
@@ -201,7 +187,7 @@ Deno.test("without a majority of the managers a client learns what any of them h
     }
   };
   await use(10);
-  world.change(topic("t", 3));
+  world.change(topicOf("t", 3));
   world.majority = false;
   await use(10);
   assertEquals(world.cache.known("t")?.partitions.length, 3);
@@ -211,9 +197,15 @@ Deno.test("the latest metadata are not those of a manager that is behind and was
   const world = new World();
   await world.clock.settle(world.cache.topic("t", 1_000));
   const { version } = world;
-  const old = { clusterId: "c", version, topics: [topic("t", 2)], brokers: [broker], managers: [] };
+  const old = {
+    clusterId: "c",
+    version,
+    topics: [topicOf("t", 2)],
+    brokers: [broker],
+    managers: [],
+  };
   world.behind = old;
-  world.change(topic("t", 3), topic("new", 1, 3));
+  world.change(topicOf("t", 3), topicOf("new", 1, 3));
   await world.run(5_000);
   assertEquals(world.cache.known("t")?.partitions.length, 2);
   await world.clock.settle(world.cache.update("linearizable", 1_000));
@@ -229,7 +221,7 @@ Deno.test("a topic is found by those who ask after it was made, though others as
   const before = assertRejects(() => world.cache.topic("new", 1_000), TrilogError);
   world.wayMs = 5;
   await world.run(2);
-  world.change(topic("new", 1, 3));
+  world.change(topicOf("new", 1, 3));
   const after = [1, 2].map(() => world.cache.topic("new", 1_000));
   assertEquals((await world.clock.settle(before)).code, "no_such_topic");
   for (const found of after) assertEquals((await world.clock.settle(found)).partitions.length, 1);
@@ -253,7 +245,7 @@ Deno.test("a topic that was deleted is not asked for any more, until it is used 
   await world.clock.settle(world.cache.latest(1_000));
   await world.clock.settle(world.cache.latest(1_000));
   assertEquals(world.asked.at(-1)?.topics, ["other"]);
-  world.change(topic("t", 3, 4));
+  world.change(topicOf("t", 3, 4));
   assertEquals((await world.clock.settle(world.cache.topic("t", 1_000))).partitions.length, 3);
   assertEquals(world.asked.at(-1)?.topics, ["other", "t"]);
 });
@@ -264,7 +256,7 @@ Deno.test("what is asked of the managers now is not answered by a request that b
   world.wayMs = 5;
   const before = world.cache.update("linearizable", 1_000);
   await world.run(2);
-  world.change(topic("t", 3));
+  world.change(topicOf("t", 3));
   const after = world.cache.latest(1_000);
   await world.clock.settle(before);
   assertEquals(world.cache.known("t")?.partitions.length, 2);

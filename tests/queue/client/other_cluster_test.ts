@@ -12,6 +12,7 @@ import {
   produceMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { TestNode } from "../../consensus/net/helpers.ts";
+import { topicOf } from "./topic_metadata.ts";
 
 /** A cluster of one process, with topics in the order in which they were made. */
 class OneServer {
@@ -23,18 +24,7 @@ class OneServer {
     this.node = new TestNode({ clusterId: cluster, ...(listen === undefined ? {} : { listen }) });
     const { rpc, address } = this.node;
     const server = { id: "s1", replicaId: "r1", address };
-    const topics = names.map((name, at) => ({
-      name,
-      settings: { retentionBytes: 0, retentionMs: 0 },
-      partitions: [{
-        partition: 0,
-        groupId: `p/${at + 1}/0`,
-        epoch: 1,
-        replicas: ["r1"],
-        leader: "r1",
-        leaderTerm: 1,
-      }],
-    }));
+    const topics = names.map((name, at) => topicOf(name, 1, at + 1));
     const metadata = {
       clusterId: cluster,
       version,

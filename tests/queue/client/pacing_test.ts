@@ -10,6 +10,7 @@ import { Producer } from "../../../lib/queue/client/producer.ts";
 import type { Route } from "../../../lib/queue/client/routing.ts";
 import type { produceMethod, RequestOf } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../virtual_time.ts";
+import { topicOf } from "./topic_metadata.ts";
 
 /** A topic whose brokers need 0.2 ms for a batch, one after the other, and `syncMs` for their syncs. */
 class BusyTopic implements PartitionAccess {
@@ -26,15 +27,8 @@ class BusyTopic implements PartitionAccess {
   }
 
   topic(name: string) {
-    const partitions = Array.from({ length: this.partitions }, (_, partition) => ({
-      partition,
-      groupId: `p/1/${partition}`,
-      epoch: 0,
-      replicas: ["b1"],
-      leader: "b1",
-      leaderTerm: 1,
-    }));
-    return Promise.resolve({ name, settings: { retentionBytes: 0, retentionMs: 0 }, partitions });
+    const place = { epoch: 0, replicas: ["b1"], leader: "b1" };
+    return Promise.resolve(topicOf(name, this.partitions, 1, place));
   }
 
   partitionCount(): number {

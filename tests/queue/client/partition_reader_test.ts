@@ -2,22 +2,25 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { PartitionRequests, RequestBounds } from "../../../lib/queue/client/access.ts";
-import { PartitionReader } from "../../../lib/queue/client/partition_reader.ts";
+import { PartitionReader, type ReaderOptions } from "../../../lib/queue/client/partition_reader.ts";
 import type { Method } from "../../../lib/queue/protocol/mod.ts";
-import { FakeProcess, World } from "./consumer_world.ts";
+import { FakeProcess, type World, worldWith } from "./consumer_world.ts";
 
-async function readerFrom(from: number): Promise<{ world: World; reader: PartitionReader }> {
-  const world = await World.create();
-  await world.createTopic("t", 1);
-  const partition = world.partition("t", 0);
-  partition.produce("a", "b", "c");
-  partition.produce("d");
-  const access = world.access(new FakeProcess(world.clock));
-  return { world, reader: new PartitionReader(access, "t", 0, { from }) };
+/** With the messages a to d. */
+async function filledWorld(): Promise<World> {
+  const world = await worldWith(1);
+  world.partition("t", 0).produce("a", "b", "c");
+  world.partition("t", 0).produce("d");
+  return world;
+}
+
+function readerOf(world: World, options: ReaderOptions): PartitionReader {
+  return new PartitionReader(world.access(new FakeProcess(world.clock)), "t", 0, options);
 }
 
 Deno.test("a reader gives the messages from its offset on, and waits for more", async () => {
-  const { world, reader } = await readerFrom(1);
+  await using world = await filledWorld();
+  const reader = readerOf(world, { from: 1 });
   const seen: string[] = [];
   const run = async () => {
     for await (const { topic, partition, offset, value } of reader) {
@@ -32,11 +35,11 @@ Deno.test("a reader gives the messages from its offset on, and waits for more", 
   await world.settle(running);
   assertEquals(seen.at(-1), "t/0/4 e");
   assertEquals(reader.offset, 5);
-  await world.end();
 });
 
 Deno.test("a reader that is behind the trim says so, and goes on where it is sent", async () => {
-  const { world, reader } = await readerFrom(0);
+  await using world = await filledWorld();
+  const reader = readerOf(world, { from: 0 });
   world.partition("t", 0).trim();
   const error = await assertRejects(() => world.settle(reader.next()), TrilogError);
   assertEquals(error.code, "offset_out_of_range");
@@ -44,27 +47,25 @@ Deno.test("a reader that is behind the trim says so, and goes on where it is sen
   const { records, startOffset, endOffset } = await world.settle(reader.next());
   assertEquals(records.map(({ value }) => textOf(value!)), ["d"]);
   assertEquals([startOffset, endOffset], [3, 4]);
-  await world.end();
 });
 
 Deno.test("a reader goes on at the earliest or latest message if its options say so", async () => {
   for (const onBehind of ["earliest", "latest"] as const) {
-    const { world } = await readerFrom(0);
+    await using world = await filledWorld();
     const partition = world.partition("t", 0);
     partition.trim();
-    const access = world.access(new FakeProcess(world.clock));
-    const reader = new PartitionReader(access, "t", 0, { from: 0, onBehind });
+    const reader = readerOf(world, { from: 0, onBehind });
     await world.settle(reader.next());
     partition.produce("e");
     const { records } = await world.settle(reader.next());
     const seen = records.map(({ value }) => textOf(value!));
     assertEquals(seen, onBehind === "earliest" ? ["d", "e"] : ["e"]);
-    await world.end();
   }
 });
 
 Deno.test("a reader comes to the end where a recovery has left out the last offsets", async () => {
-  const { world, reader } = await readerFrom(0);
+  await using world = await filledWorld();
+  const reader = readerOf(world, { from: 0 });
   const partition = world.partition("t", 0);
   partition.applier.command({ kind: "advance", offset: 10 });
   assertEquals((await world.settle(reader.next())).records.length, 4);
@@ -73,11 +74,11 @@ Deno.test("a reader comes to the end where a recovery has left out the last offs
   partition.produce("e");
   const { records } = await world.settle(reader.next());
   assertEquals(records.map(({ offset }) => offset), [10]);
-  await world.end();
 });
 
 Deno.test("after a failure a reader asks again", async () => {
-  const { world, reader } = await readerFrom(0);
+  await using world = await filledWorld();
+  const reader = readerOf(world, { from: 0 });
   const first = await world.settle(reader.next());
   assertEquals(first.records.length, 4);
   world.partition("t", 0).produce("e");
@@ -87,17 +88,16 @@ Deno.test("after a failure a reader asks again", async () => {
   world.loses = () => false;
   const { records } = await world.settle(reader.next());
   assertEquals(records.map(({ value }) => textOf(value!)), ["e"]);
-  await world.end();
 });
 
 Deno.test("a seek while a fetch is under way decides what comes next", async () => {
-  const { world, reader } = await readerFrom(0);
+  await using world = await filledWorld();
+  const reader = readerOf(world, { from: 0 });
   const under = reader.next();
   reader.seek(3);
   assertEquals((await world.settle(under)).records, []);
   const { records } = await world.settle(reader.next());
   assertEquals(records.map(({ offset }) => offset), [3]);
-  await world.end();
 });
 
 Deno.test("a reader of a topic that was made again begins at its first message, also where that fails once", async () => {

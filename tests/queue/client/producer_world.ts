@@ -14,6 +14,7 @@ import { Producer } from "../../../lib/queue/client/producer.ts";
 import type { ProducerOptions } from "../../../lib/queue/client/producer_options.ts";
 import type { ProduceAnswer, produceMethod, RequestOf } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../virtual_time.ts";
+import { topicOf } from "./topic_metadata.ts";
 
 /** One partition behind a network that loses requests and answers, on virtual time. */
 export class FakePartition implements PartitionAccess {
@@ -38,19 +39,8 @@ export class FakePartition implements PartitionAccess {
   }
 
   topic(name: string) {
-    const settings = { retentionBytes: 0, retentionMs: 0 };
-    return Promise.resolve({
-      name,
-      settings,
-      partitions: [{
-        partition: 0,
-        groupId: this.groupId,
-        epoch: 0,
-        replicas: ["b1"],
-        leader: "b1",
-        leaderTerm: 1,
-      }],
-    });
+    const place = { groupId: this.groupId, epoch: 0, replicas: ["b1"], leader: "b1" };
+    return Promise.resolve(topicOf(name, 1, 1, place));
   }
 
   partitionCount() {

@@ -15,7 +15,7 @@ function numbered(count: number): string[] {
 Deno.test("beyond the end a consumer fails, or goes on where its options say", async () => {
   for (const onBehind of ["fail", "earliest", "latest"] as const) {
     for (const until of [Infinity, 5]) {
-      const world = await worldWith(1);
+      await using world = await worldWith(1);
       const partition = world.partition("t", 0);
       produceToAll(world, 1, 0, 5);
       const claim = { group: "g", generation: 1, born: 1, member: "kafka" };
@@ -37,13 +37,12 @@ Deno.test("beyond the end a consumer fails, or goes on where its options say", a
         await world.settle(beyond.consumer.stop());
         assertEquals(partition.committed(), 5);
       }
-      await world.end();
     }
   }
 });
 
 Deno.test("a consumer tells of messages that were lost, and goes on behind them", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const partition = world.partition("t", 0);
   produceToAll(world, 1, 0, 5);
   partition.applier.command({ kind: "advance", offset: 100 });
@@ -54,11 +53,10 @@ Deno.test("a consumer tells of messages that were lost, and goes on behind them"
   await world.pass(second);
   assertEquals(member.values, numbered(6));
   assertEquals(losses, [{ topic: "t", partition: 0, from: 5, to: 100 }]);
-  await world.end();
 });
 
 Deno.test("a group comes to the end though the last messages were aborted", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const partition = world.partition("t", 0);
   produceToAll(world, 1, 0, 3);
   partition.abort(4);
@@ -69,5 +67,4 @@ Deno.test("a group comes to the end though the last messages were aborted", asyn
   partition.abort(2);
   await world.pass(10 * second);
   assertEquals(partition.committed(), 9);
-  await world.end();
 });

@@ -31,7 +31,7 @@ async function worldBehind(partitions: number): Promise<World> {
 }
 
 Deno.test("a partition that fails is heard of within a second, whatever backlog another has", async () => {
-  const world = await worldBehind(2);
+  await using world = await worldBehind(2);
   produceTo(world, 1, 0, 1_000);
   const member = world.join(["t"]);
   member.iterate(() => sleep(world.clock, 100));
@@ -53,11 +53,10 @@ Deno.test("a partition that fails is heard of within a second, whatever backlog 
   await world.pass(second);
   assertEquals(member.values.slice(-5), [10, 11, 12, 13, 14].map((at) => `0:${at}`));
   assertEquals(repeatedBy(member), []);
-  await world.end();
 });
 
 Deno.test("a partition that failed does not hold up the end of the others", async () => {
-  const world = await worldBehind(2);
+  await using world = await worldBehind(2);
   produceTo(world, 1, 0, 5);
   const member = world.join(["t"], { until: (_, partition) => partition === 0 ? 15 : 5 });
   member.iterate();
@@ -66,11 +65,10 @@ Deno.test("a partition that failed does not hold up the end of the others", asyn
   member.iterate();
   await world.until("the end", () => member.end !== null);
   assertEquals([member.end, member.values.length], ["done", 5]);
-  await world.end();
 });
 
 Deno.test("a rebalance in peace repeats nothing, and does not wait for the next commit tick", async () => {
-  const world = await worldWith(4);
+  await using world = await worldWith(4);
   for (let partition = 0; partition < 4; partition += 1) produceTo(world, partition, 0, 250);
   const first = world.join(["t"], NO_TICK);
   first.iterate();
@@ -83,11 +81,10 @@ Deno.test("a rebalance in peace repeats nothing, and does not wait for the next 
   await world.pass(second);
   assertEquals(repeatedBy(first, late), []);
   assertEquals(first.seen.length + late.seen.length, 1_040);
-  await world.end();
 });
 
 Deno.test("a message in hand when its partition is to go is committed once it is done", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceTo(world, 0, 0, 20);
   produceTo(world, 1, 0, 20);
   const first = world.join(["t"], NO_TICK);
@@ -101,11 +98,10 @@ Deno.test("a message in hand when its partition is to go is committed once it is
   assertEquals(repeatedBy(first, late), []);
   const moved = Number(late.assigned[0].slice(2));
   assert(first.seen.some(({ partition }) => partition === moved), "it had begun with that one");
-  await world.end();
 });
 
 Deno.test("a commit whose answers are lost while its partition is to go is repeated until it is done", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceTo(world, 0, 0, 50);
   produceTo(world, 1, 0, 50);
   const first = world.join(["t"], { ...NO_TICK, revokeMs: 60 * second });
@@ -118,11 +114,10 @@ Deno.test("a commit whose answers are lost while its partition is to go is repea
   await world.pass(20 * second);
   assertEquals([lost > 2, first.assigned.length, late.assigned.length], [true, 1, 1]);
   assertEquals(repeatedBy(first, late), []);
-  await world.end();
 });
 
 Deno.test("listeners hear of partitions before their first message and before they go", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceTo(world, 0, 0, 3);
   produceTo(world, 1, 0, 3);
   const heard: string[] = [];
@@ -151,11 +146,10 @@ Deno.test("listeners hear of partitions before their first message and before th
   await world.settle(first.consumer.stop());
   assertEquals(heard.length, 3, "and at the end");
   assertEquals(heard[2], `-${1 - moved[0]}`);
-  await world.end();
 });
 
 Deno.test("partitions that are another member's already are lost, not revoked", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   const heard: string[] = [];
   const note = (sign: string) => (partitions: readonly TopicPartition[]) =>
     void heard.push(`${sign}${numbersOf(partitions)}`);
@@ -171,11 +165,10 @@ Deno.test("partitions that are another member's already are lost, not revoked", 
   await world.managers.ask(deleteTopicMethod, { requestId: "delete", name: "t" });
   await world.pass(3 * second);
   assertEquals(heard, ["!0,1", "!0,1"]);
-  await world.end();
 });
 
 Deno.test("what a listener throws is heard of once, and the partitions come and go all the same", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceTo(world, 0, 0, 3);
   const own = new Error("a fault of the program");
   const member = world.join(["t"], {
@@ -189,11 +182,10 @@ Deno.test("what a listener throws is heard of once, and the partitions come and 
   member.iterate();
   await world.pass(second);
   assertEquals([member.end, member.values.length], [null, 3]);
-  await world.end();
 });
 
 Deno.test("a listener that never resolves delays a partition and the end by revokeMs at most", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   const stuck = new Promise<void>(() => {});
   const first = world.join(["t"], { revokeMs: second, onRevoked: () => stuck });
   first.iterate();
@@ -207,11 +199,10 @@ Deno.test("a listener that never resolves delays a partition and the end by revo
   const startedMs = world.clock.monotonicMs();
   await world.settle(first.consumer.stop());
   assert(world.clock.monotonicMs() - startedMs < 2 * second);
-  await world.end();
 });
 
 Deno.test("after a listener that never resolves a consumer goes on with what it is granted next", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   const heard: string[] = [];
   const first = world.join(["t"], {
     revokeMs: second,
@@ -228,11 +219,10 @@ Deno.test("after a listener that never resolves a consumer goes on with what it 
   for (const partition of [0, 1]) produceTo(world, partition, 0, 3);
   await world.pass(second);
   assertEquals([first.values.length, heard], [6, ["2 assigned", "1 assigned"]]);
-  await world.end();
 });
 
 Deno.test("a paused partition hands out nothing and stays; resumed it goes on where it was", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   const member = world.join(["t"]);
   member.iterate();
   await world.pass(second);
@@ -250,11 +240,10 @@ Deno.test("a paused partition hands out nothing and stays; resumed it goes on wh
   const none = { topic: "t", partition: 7 };
   const error = assertThrows(() => member.consumer.pause([none]), TrilogError);
   assertEquals(error.code, "invalid_argument");
-  await world.end();
 });
 
 Deno.test("a seek forward skips and is committed, a seek back repeats and commits no less", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceTo(world, 0, 0, 10);
   const member = world.join(["t"]);
   member.iterate();
@@ -274,11 +263,10 @@ Deno.test("a seek forward skips and is committed, a seek back repeats and commit
   assertEquals(member.values.slice(16), ["0:18", "0:19"]);
   assertThrows(() => member.consumer.seek("t", 1, 0), TrilogError, "not assigned");
   assertThrows(() => member.consumer.seek("t", 0, -1), TrilogError, "offset");
-  await world.end();
 });
 
 Deno.test("a seek while a message is in hand counts it as done and hands out from there", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceTo(world, 0, 0, 10);
   const { consumer } = world.join(["t"]);
   const next = async () => textOf((await world.settle(consumer.next()))!.value!);
@@ -287,11 +275,10 @@ Deno.test("a seek while a message is in hand counts it as done and hands out fro
   assertEquals([await next(), await next()], ["0:7", "0:8"]);
   consumer.seek("t", 0, 1);
   assertEquals(await next(), "0:1");
-  await world.end();
 });
 
 Deno.test("onAssigned may seek, so that a program keeps its own positions", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceTo(world, 0, 0, 10);
   produceTo(world, 1, 0, 10);
   const member = world.join(["t"], {
@@ -304,11 +291,10 @@ Deno.test("onAssigned may seek, so that a program keeps its own positions", asyn
   assertEquals(member.values.sort(), ["0:8", "0:9", "1:8", "1:9"]);
   await world.settle(member.consumer.stop());
   assertEquals([0, 1].map((at) => world.partition("t", at).committed()), [10, 10]);
-  await world.end();
 });
 
 Deno.test("a consumer with an end does not end while a partition is paused before it", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceTo(world, 0, 0, 3);
   const member = world.join(["t"], {
     until: () => 3,
@@ -322,11 +308,10 @@ Deno.test("a consumer with an end does not end while a partition is paused befor
   member.consumer.resume();
   await world.pass(second);
   assertEquals([member.end, member.values.length], ["done", 3]);
-  await world.end();
 });
 
 Deno.test("a consumer with an end reads on in a partition that returns from its revocation", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceToAll(world, 2, 0, 10);
   const untilTen = { until: () => 10 };
   const first = world.join(["t"], {
@@ -342,11 +327,10 @@ Deno.test("a consumer with an end reads on in a partition that returns from its 
   await world.settle(late.consumer.stop());
   await world.until("the end", () => first.end !== null);
   assertEquals([first.end, new Set(first.values).size], ["done", 20]);
-  await world.end();
 });
 
 Deno.test("a consumer with an end waits until the managers have taken what it released", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceToAll(world, 2, 0, 10);
   for (const { handlers } of world.managers.servers.values()) {
     const { name, request } = groupHeartbeatMethod;
@@ -370,11 +354,10 @@ Deno.test("a consumer with an end waits until the managers have taken what it re
   await world.settle(late.consumer.stop());
   await world.until("the end", () => first.end !== null);
   assertEquals([first.end, first.seen.length, late.seen.length], ["done", 20, 0]);
-  await world.end();
 });
 
 Deno.test("arguments that cannot be used are refused by name", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const wrong = [
     { sessionTimeoutMs: 10 },
     { maxBytes: 0 },
@@ -393,11 +376,10 @@ Deno.test("arguments that cannot be used are refused by name", async () => {
   assertThrows(() => world.join(["../t"]), TrilogError, "topics");
   const error = await assertRejects(() => consumer.nextBatch(0), TrilogError);
   assertEquals(error.code, "invalid_argument");
-  await world.end();
 });
 
 Deno.test("a seek beyond the end is an error, and after a seek back commits go on", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceTo(world, 0, 0, 10);
   const member = world.join(["t"]);
   member.iterate();
@@ -413,5 +395,4 @@ Deno.test("a seek beyond the end is an error, and after a seek back commits go o
   assertEquals(member.values.at(-1), "0:14");
   assertEquals(world.partition("t", 0).committed(), 15);
   await world.settle(member.consumer.stop());
-  await world.end();
 });

@@ -32,18 +32,17 @@ function claimsOf(world: World, partitions: number): number[] {
 }
 
 Deno.test("joining: a join whose answer is lost is repeated under the same name", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceToAll(world, 1, 0, 3);
   const lost = loseFirst(world, "manager.join_group", 2);
   const member = world.join(["t"]);
   member.iterate();
   await world.until("the messages", () => member.seen.length === 3);
   assertEquals([lost(), membersOf(world).length], [2, 1]);
-  await world.end();
 });
 
 Deno.test("joining: a join that ends after stop leaves no member behind", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   loseFirst(world, "manager.join_group", 1);
   const member = world.join(["t"]);
   member.iterate();
@@ -51,31 +50,28 @@ Deno.test("joining: a join that ends after stop leaves no member behind", async 
   await world.settle(member.consumer.stop());
   await world.pass(10 * second);
   assertEquals([member.end, membersOf(world)], ["done", []]);
-  await world.end();
 });
 
 Deno.test("joining: a consumer that was never asked for a message joins nothing", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const member = world.join(["t"]);
   await world.pass(second);
   await world.settle(member.consumer.stop());
   assertEquals([await world.settle(member.consumer.next()), membersOf(world)], [null, []]);
-  await world.end();
 });
 
 Deno.test("assigned: a claim whose answer is lost is repeated, and nothing is skipped", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceToAll(world, 1, 0, 3);
   const lost = loseFirst(world, "broker.claim", 2);
   const member = world.join(["t"]);
   member.iterate();
   await world.until("the messages", () => member.seen.length === 3);
   assertEquals([lost(), repeatedBy(member)], [2, []]);
-  await world.end();
 });
 
 Deno.test("assigned: lost heartbeats within the session change nothing", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   const member = world.join(["t"], { sessionTimeoutMs: 8 * second });
   member.iterate();
   await world.pass(second);
@@ -84,11 +80,10 @@ Deno.test("assigned: lost heartbeats within the session change nothing", async (
   await world.pass(20 * second);
   assertEquals(lost(), 2);
   assertEquals([membersOf(world), claimsOf(world, 2)], before);
-  await world.end();
 });
 
 Deno.test("revoking: a partition that returns before it was released goes on where it was", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
   const first = world.join(["t"], { autoCommit: false, revokeMs: 60 * second });
   first.iterate();
@@ -103,11 +98,10 @@ Deno.test("revoking: a partition that returns before it was released goes on whe
   await world.settle(late.consumer.stop());
   await world.until("the last message", () => first.seen.length === 10);
   assertEquals([repeatedBy(first), claimsOf(world, 2)], [[], [1, 1]]);
-  await world.end();
 });
 
 Deno.test("revoking: a release whose answer is lost is repeated by the next heartbeat", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
   const first = world.join(["t"]);
   first.iterate();
@@ -120,11 +114,10 @@ Deno.test("revoking: a release whose answer is lost is repeated by the next hear
   produceToAll(world, 2, 4, 4);
   await world.until("all messages", () => first.seen.length + late.seen.length >= 16);
   assertEquals(repeatedBy(first, late), []);
-  await world.end();
 });
 
 Deno.test("revoking: a program that does not return in time loses the partition after revokeMs", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
   const first = world.join(["t"], { revokeMs: second });
   // One message is in hand for good.
@@ -133,11 +126,10 @@ Deno.test("revoking: a program that does not return in time loses the partition 
   late.iterate();
   await world.until("the move", () => late.assigned.length === 1);
   assertEquals(first.assigned.length, 1);
-  await world.end();
 });
 
 Deno.test("fenced: a partition's fence is heard of before the managers say anything", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceToAll(world, 1, 0, 4);
   const member = world.join(["t"], { autoCommit: false });
   member.iterate();
@@ -146,11 +138,10 @@ Deno.test("fenced: a partition's fence is heard of before the managers say anyth
   partition.run({ kind: "claim", group: "g", generation: 1_000, born: 1, member: "another" });
   const error = await assertRejects(() => world.settle(member.consumer.commit()), TrilogError);
   assertEquals([error.code, partition.committed(), member.assigned], ["fenced", null, []]);
-  await world.end();
 });
 
 Deno.test("fenced: a commit is refused after an expulsion, also where commits are made by themselves", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceToAll(world, 1, 0, 4);
   const member = world.join(["t"], { autoCommitMs: 60 * second, sessionTimeoutMs: 2 * second });
   await world.settle(member.consumer.next());
@@ -160,11 +151,10 @@ Deno.test("fenced: a commit is refused after an expulsion, also where commits ar
   await world.until("the new membership", () => world.partition("t", 0).claims.length === 2);
   const error = await assertRejects(() => world.settle(member.consumer.commit()), TrilogError);
   assertEquals([error.code, world.partition("t", 0).committed()], ["fenced", null]);
-  await world.end();
 });
 
 Deno.test("a consumer that cannot go on leaves no timers behind, though it is not stopped", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const member = world.join(["none"]);
   await assertRejects(() => world.settle(member.consumer.next()), TrilogError);
   const { clock } = member.process;
@@ -176,11 +166,10 @@ Deno.test("a consumer that cannot go on leaves no timers behind, though it is no
   };
   await world.pass(10 * second);
   assertEquals(timers, 0);
-  await world.end();
 });
 
 Deno.test("left: a leave whose answer is lost has left, and stop ends all the same", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceToAll(world, 1, 0, 4);
   const member = world.join(["t"]);
   member.iterate();
@@ -188,11 +177,10 @@ Deno.test("left: a leave whose answer is lost has left, and stop ends all the sa
   world.loses = (method) => method === "manager.leave_group";
   await world.settle(member.consumer.stop());
   assertEquals([membersOf(world), world.partition("t", 0).committed()], [[], 4]);
-  await world.end();
 });
 
 Deno.test("left: where the commit at the end fails, stop says so and has left", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceToAll(world, 1, 0, 4);
   const member = world.join(["t"]);
   member.iterate();
@@ -207,11 +195,10 @@ Deno.test("left: where the commit at the end fails, stop says so and has left", 
   world.partition("t", 0).run(fence);
   const error = await assertRejects(() => world.settle(member.consumer.stop()), TrilogError);
   assertEquals([error.code, membersOf(world)], ["fenced", []]);
-  await world.end();
 });
 
 Deno.test("left: nothing of a consumer that was stopped waits for anything any more", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
   const member = world.join(["t"]);
   member.iterate();
@@ -221,11 +208,10 @@ Deno.test("left: nothing of a consumer that was stopped waits for anything any m
   const { asked } = member;
   await world.pass(60 * second);
   assertEquals(member.asked, asked, "no request is sent");
-  await world.end();
 });
 
 Deno.test("an instance that restarts takes its partitions back, and no others move", async () => {
-  const world = await worldWith(4);
+  await using world = await worldWith(4);
   produceToAll(world, 4, 0, 10);
   const first = world.join(["t"], { instanceId: "one" });
   const other = world.join(["t"], { instanceId: "two" });
@@ -247,11 +233,10 @@ Deno.test("an instance that restarts takes its partitions back, and no others mo
   const claimed = claimsOf(world, 4).map((count, at) => count - before[at]);
   const expected = [0, 1, 2, 3].map((at) => own.includes(`t/${at}`) ? 1 : 0);
   assertEquals(claimed, expected, "only its own were claimed again");
-  await world.end();
 });
 
 Deno.test("an instance that stops keeps its partitions, but not those on their way to others", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
   const options = { autoCommit: false, revokeMs: 60 * second, sessionTimeoutMs: 60 * second };
   const first = world.join(["t"], { ...options, instanceId: "one" });
@@ -264,11 +249,10 @@ Deno.test("an instance that stops keeps its partitions, but not those on their w
   await world.settle(first.consumer.stop());
   await world.pass(second);
   assertEquals(late.assigned.length, 1);
-  await world.end();
 });
 
 Deno.test("an instance that does not return within its session loses its partitions", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   const first = world.join(["t"], { instanceId: "one", sessionTimeoutMs: 2 * second });
   const other = world.join(["t"]);
   first.iterate();
@@ -278,11 +262,10 @@ Deno.test("an instance that does not return within its session loses its partiti
   await world.pass(second);
   assertEquals(other.assigned.length, 1);
   await world.until("the session to end", () => other.assigned.length === 2);
-  await world.end();
 });
 
 Deno.test("an instance that leaves for good releases its partitions at once", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   const first = world.join(["t"], { instanceId: "one", sessionTimeoutMs: 60 * second });
   const other = world.join(["t"]);
   first.iterate();
@@ -291,12 +274,11 @@ Deno.test("an instance that leaves for good releases its partitions at once", as
   await world.settle(first.consumer.stop({ leave: true }));
   await world.pass(second);
   assertEquals(other.assigned.length, 2);
-  await world.end();
 });
 
 Deno.test("fenced: of two processes with one instance the older one ends, however long it slept", async () => {
   for (const sleptMs of [0, 5 * second]) {
-    const world = await worldWith(2);
+    await using world = await worldWith(2);
     produceToAll(world, 2, 0, 5);
     const options = { instanceId: "one", sessionTimeoutMs: 3 * second };
     const older = world.join(["t"], options);
@@ -318,12 +300,11 @@ Deno.test("fenced: of two processes with one instance the older one ends, howeve
     assertEquals([newer.assigned.length, newer.end], [2, null], "it does not return");
     const again = await assertRejects(() => world.settle(older.consumer.next()), TrilogError);
     assertEquals(again.code, "fenced");
-    await world.end();
   }
 });
 
 Deno.test("an instance whose process was paused past its session returns under its name", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const member = world.join(["t"], { instanceId: "one", sessionTimeoutMs: 2 * second });
   member.iterate(() => sleep(member.process.clock, 1));
   await world.pass(second);
@@ -333,12 +314,11 @@ Deno.test("an instance whose process was paused past its session returns under i
   member.process.goOn();
   produceToAll(world, 1, 0, 3);
   await world.until("the messages", () => member.seen.length === 3);
-  await world.end();
 });
 
 Deno.test("instances that stop and restart at random, in peace, deliver each message exactly once", async () => {
   for (let seed = 1; seed <= 3; seed += 1) {
-    const world = await worldWith(8, seed);
+    await using world = await worldWith(8, seed);
     const { random } = world;
     const names = ["one", "two", "three", "four"];
     const running = new Map<string, Member>();
@@ -366,6 +346,5 @@ Deno.test("instances that stop and restart at random, in peace, deliver each mes
     const seen = () => new Set(world.members.flatMap(({ values }) => values)).size;
     await world.until(`all messages of seed ${seed}`, () => seen() === 8 * produced);
     assertEquals(repeatedBy(...world.members), [], `seed ${seed}`);
-    await world.end();
   }
 });

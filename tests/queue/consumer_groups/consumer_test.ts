@@ -27,7 +27,7 @@ function expected(partitions: number, count: number): string[] {
 }
 
 Deno.test("a consumer alone gets everything in order, and stop commits it", async () => {
-  const world = await worldWith(3);
+  await using world = await worldWith(3);
   produceToAll(world, 3, 0, 10);
   const member = world.join(["t"]);
   member.iterate();
@@ -42,11 +42,10 @@ Deno.test("a consumer alone gets everything in order, and stop commits it", asyn
   await world.settle(member.consumer.stop());
   assertEquals(member.end, "done");
   assertEquals([0, 1, 2].map((number) => world.partition("t", number).committed()), [15, 15, 15]);
-  await world.end();
 });
 
 Deno.test("the message in hand is not committed until the next one is asked for", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   world.partition("t", 0).produce("0:0", "0:1", "0:2");
   const member = world.join(["t"]);
   await world.settle(member.consumer.next());
@@ -59,11 +58,10 @@ Deno.test("the message in hand is not committed until the next one is asked for"
   next.iterate();
   await world.pass(second);
   assertEquals(next.values, ["0:1", "0:2"]);
-  await world.end();
 });
 
 Deno.test("members divide the partitions, and those that stay are not claimed again", async () => {
-  const world = await worldWith(4);
+  await using world = await worldWith(4);
   produceToAll(world, 4, 0, 5);
   const first = world.join(["t"]);
   first.iterate();
@@ -86,11 +84,10 @@ Deno.test("members divide the partitions, and those that stay are not claimed ag
   await world.pass(second);
   assertEquals(first.assigned.length, 4);
   assertEquals(allValues([first, second_]), expected(4, 15));
-  await world.end();
 });
 
 Deno.test("a killed member's partitions move within its session, from what it had committed", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceToAll(world, 2, 0, 10);
   const options = { sessionTimeoutMs: 4 * second, autoCommit: false };
   const victim = world.join(["t"], options);
@@ -113,11 +110,10 @@ Deno.test("a killed member's partitions move within its session, from what it ha
     taken,
     Array.from({ length: 15 - committed }, (_, at) => `${lost}:${committed + at}`),
   );
-  await world.end();
 });
 
 Deno.test("who waits for a killed member gets its messages, though the coordinator fails to answer", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const victim = world.join(["t"], { sessionTimeoutMs: 20 * second });
   victim.iterate();
   await world.pass(second);
@@ -131,11 +127,10 @@ Deno.test("who waits for a killed member gets its messages, though the coordinat
   world.loses = () => false;
   await world.until("the end", () => next.end !== null);
   assertEquals([next.end, next.values.length], ["done", 10]);
-  await world.end();
 });
 
 Deno.test("a member paused past its session cannot commit, and returns as another", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceToAll(world, 1, 0, 10);
   const options = { sessionTimeoutMs: 2 * second, autoCommit: false };
   const paused = world.join(["t"], options);
@@ -160,11 +155,10 @@ Deno.test("a member paused past its session cannot commit, and returns as anothe
   produceToAll(world, 1, 10, 1);
   await world.pass(second);
   assertEquals(paused.values.at(-1), "0:10", "it takes part again");
-  await world.end();
 });
 
 Deno.test("after a pause a member hands out nothing that it had fetched and lost meanwhile", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceToAll(world, 1, 0, 10);
   const options = { sessionTimeoutMs: 2 * second, autoCommitMs: 100 };
   const paused = world.join(["t"], options);
@@ -185,11 +179,10 @@ Deno.test("after a pause a member hands out nothing that it had fetched and lost
   produceToAll(world, 1, 10, 1);
   await world.pass(2 * second);
   assertEquals(paused.values.slice(seen), ["0:10"]);
-  await world.end();
 });
 
 Deno.test("a short nap of a member delays what it hands out by one question", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceToAll(world, 1, 0, 10);
   const napping = world.join(["t"], { sessionTimeoutMs: 10 * second });
   napping.iterate(() => sleep(napping.process.clock, 200));
@@ -199,11 +192,10 @@ Deno.test("a short nap of a member delays what it hands out by one question", as
   napping.process.goOn();
   await world.pass(5 * second);
   assertEquals(napping.values, expected(1, 10), "it was not expelled and lost nothing");
-  await world.end();
 });
 
 Deno.test("a partition that moves waits until what was handed out of it is committed", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
   const options = { autoCommit: false, revokeMs: 5 * second };
   const first = world.join(["t"], options);
@@ -217,11 +209,10 @@ Deno.test("a partition that moves waits until what was handed out of it is commi
   await world.pass(second);
   assertEquals([first.assigned.length, late.assigned.length], [1, 1]);
   assertEquals(late.values, [], "everything had been committed");
-  await world.end();
 });
 
 Deno.test("a member that does not commit in time loses the partition and gets an error", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
   const options = { autoCommit: false, revokeMs: second };
   const first = world.join(["t"], options);
@@ -234,12 +225,11 @@ Deno.test("a member that does not commit in time loses the partition and gets an
   const error = await assertRejects(() => world.settle(first.consumer.commit()), TrilogError);
   assertEquals(error.code, "fenced");
   await world.settle(first.consumer.commit());
-  await world.end();
 });
 
 Deno.test("behind the trim a consumer ends with a clear error, or goes on where its options say", async () => {
   for (const onBehind of ["fail", "earliest", "latest"] as const) {
-    const world = await worldWith(1);
+    await using world = await worldWith(1);
     produceToAll(world, 1, 0, 5);
     const first = world.join(["t"]);
     first.iterate();
@@ -261,7 +251,6 @@ Deno.test("behind the trim a consumer ends with a clear error, or goes on where 
       const from = onBehind === "earliest" ? 10 : 15;
       assertEquals(behind.values, expected(1, 16).slice(from));
     }
-    await world.end();
   }
 });
 
@@ -274,7 +263,7 @@ Deno.test("the earlier name of onBehind means the same, unless both are given", 
 });
 
 Deno.test("a member that starts at the latest message commits that at once, so nothing is skipped", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   produceToAll(world, 1, 0, 5);
   const options = { from: "latest", autoCommit: false, sessionTimeoutMs: second } as const;
   const first = world.join(["t"], options);
@@ -287,11 +276,10 @@ Deno.test("a member that starts at the latest message commits that at once, so n
   next.iterate();
   await world.pass(4 * second);
   assertEquals(next.values, expected(1, 10).slice(5));
-  await world.end();
 });
 
 Deno.test("a consumer with an end stops there, across the partitions it owns", async () => {
-  const world = await worldWith(3);
+  await using world = await worldWith(3);
   produceToAll(world, 3, 0, 5);
   produceToAll(world, 3, 5, 5);
   const member = world.join(["t"], { until: (_, partition) => partition === 2 ? 0 : 7 });
@@ -301,11 +289,10 @@ Deno.test("a consumer with an end stops there, across the partitions it owns", a
   assertEquals(allValues([member]), expected(2, 10).filter((value) => Number(value.slice(2)) < 7));
   await world.settle(member.consumer.stop());
   assertEquals(world.partition("t", 0).committed(), 7);
-  await world.end();
 });
 
 Deno.test("partitions that are added are consumed, and those of a topic that is deleted are dropped", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const member = world.join(["t"]);
   member.iterate();
   await world.pass(second);
@@ -326,11 +313,10 @@ Deno.test("partitions that are added are consumed, and those of a topic that is 
   produceToAll(world, 1, 100, 1);
   await world.pass(second);
   assertEquals(member.values.at(-1), "0:100", "a namesake is consumed from its own beginning");
-  await world.end();
 });
 
 Deno.test("a consumer of two topics survives that one is deleted, also when it was expelled meanwhile", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   await world.createTopic("u", 1);
   const member = world.join(["t", "u"], { sessionTimeoutMs: 2 * second });
   member.iterate();
@@ -348,19 +334,17 @@ Deno.test("a consumer of two topics survives that one is deleted, also when it w
   await world.createTopic("u", 1);
   await world.pass(second);
   assertEquals(member.assigned, ["t/0", "u/0"], "it consumes the topic when it is made again");
-  await world.end();
 });
 
 Deno.test("a topic that does not exist is an error of the next request for a message", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const member = world.join(["t", "none"]);
   const error = await assertRejects(() => world.settle(member.consumer.next()), TrilogError);
   assertEquals(error.code, "no_such_topic");
-  await world.end();
 });
 
 Deno.test("consuming goes on while no manager leads, and a new leader expels no member with heartbeats", async () => {
-  const world = await worldWith(2);
+  await using world = await worldWith(2);
   const options = { sessionTimeoutMs: 3 * second };
   const members = [world.join(["t"], options), world.join(["t"], options)];
   for (const member of members) member.iterate();
@@ -375,11 +359,10 @@ Deno.test("consuming goes on while no manager leads, and a new leader expels no 
   await world.pass(6 * second);
   assertEquals(claims(), before);
   assertEquals(members.map(({ assigned }) => assigned.length), [1, 1]);
-  await world.end();
 });
 
 Deno.test("a leader that dies during a rebalance leaves it to the next one", async () => {
-  const world = await worldWith(6);
+  await using world = await worldWith(6);
   produceToAll(world, 6, 0, 20);
   const members = [world.join(["t"])];
   members[0].iterate();
@@ -398,12 +381,11 @@ Deno.test("a leader that dies during a rebalance leaves it to the next one", asy
   await world.pass(2 * second);
   assertEquals(allValues(members), expected(6, 40));
   assertEquals(members.flatMap(({ assigned }) => assigned).sort().length, 6);
-  await world.end();
 });
 
 Deno.test("members that come and go in an orderly way deliver each message exactly once", async () => {
   for (let seed = 1; seed <= 6; seed += 1) {
-    const world = await worldWith(12, seed);
+    await using world = await worldWith(12, seed);
     const { random } = world;
     const active: Member[] = [];
     let produced = 0;
@@ -426,13 +408,12 @@ Deno.test("members that come and go in an orderly way deliver each message exact
     }
     await world.pass(10 * second);
     assertEquals(allValues(world.members), expected(12, produced), `seed ${seed}`);
-    await world.end();
   }
 });
 
 Deno.test("after pauses of any process and length, committed messages are not delivered again", async () => {
   for (let seed = 1; seed <= 12; seed += 1) {
-    const world = await worldWith(4, seed);
+    await using world = await worldWith(4, seed);
     const { random } = world;
     const repeated: string[] = [];
     const members = [1, 2, 3].map(() => {
@@ -456,13 +437,12 @@ Deno.test("after pauses of any process and length, committed messages are not de
     await world.pass(10 * second);
     assertEquals(repeated, [], `seed ${seed}`);
     assertEquals(new Set(allValues(members)).size, 4 * produced, `seed ${seed}`);
-    await world.end();
   }
 });
 
 Deno.test("with pauses and lost answers nothing is skipped, and all is committed in the end", async () => {
   for (let seed = 1; seed <= 8; seed += 1) {
-    const world = await worldWith(4, seed);
+    await using world = await worldWith(4, seed);
     const { random } = world;
     let produced = 0;
     const members: Member[] = [];
@@ -488,6 +468,5 @@ Deno.test("with pauses and lost answers nothing is skipped, and all is committed
     for (let number = 0; number < 4; number += 1) {
       assertEquals(world.partition("t", number).committed(GROUP), produced, `seed ${seed}`);
     }
-    await world.end();
   }
 });

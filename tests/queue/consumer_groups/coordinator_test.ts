@@ -15,7 +15,7 @@ import { managersOfGroups, second } from "../manager/manager_fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 
 Deno.test("large groups in which nothing changes leave the leading manager its time", async () => {
-  const managers = await managersOfGroups();
+  using managers = await managersOfGroups();
   const topics = Array.from({ length: 64 }, (_, at) => `t${at}`);
   for (const topic of topics) await managers.createTopic(topic, undefined, 16);
   const { state } = managers.servers.get("m1")!.machine;
@@ -40,7 +40,6 @@ Deno.test("large groups in which nothing changes leave the leading manager its t
   const tookMs = processorMs() - startMs;
   // All members were looked at four times a second, which took more than a second.
   assert(tookMs < 4_000, `${Math.round(tookMs)} ms`);
-  managers.stop();
 });
 
 /** A group as it was before its topics got their partitions. */
@@ -66,7 +65,7 @@ function undivided(name: string, members: number, topics: readonly string[]): Co
 }
 
 Deno.test("members that fall silent together are expelled together, and their group divided once", async () => {
-  const managers = await managersOfGroups();
+  using managers = await managersOfGroups();
   await managers.createTopic("t", undefined, 16);
   for (const { machine } of managers.servers.values()) {
     (machine.state.groups as Map<string, ConsumerGroup>).set("g", undivided("g", 100, ["t"]));
@@ -78,11 +77,10 @@ Deno.test("members that fall silent together are expelled together, and their gr
   await managers.pass(60 * second);
   assertEquals(state.groups.get("g")!.members.length, 0);
   assertEquals(state.counters.get("generation"), settled + 1);
-  managers.stop();
 });
 
 Deno.test("many large groups are divided a few at a time when their topics change", async () => {
-  const managers = await managersOfGroups();
+  using managers = await managersOfGroups();
   await managers.createTopic("t", undefined, 1_000);
   await managers.pass(second);
   for (const { machine } of managers.servers.values()) {
@@ -97,11 +95,10 @@ Deno.test("many large groups are divided a few at a time when their topics chang
   assert(divided() > 0 && divided() < 30, `${divided()} at once`);
   await managers.pass(5 * second);
   assertEquals(divided(), 30);
-  managers.stop();
 });
 
 Deno.test("attack: heartbeats are held whose callers have gone", async () => {
-  const managers = await managersOfGroups();
+  using managers = await managersOfGroups();
   await managers.createTopic("t");
   const joining = { group: "g", member: "m", client: "", topics: ["t"], instance: null };
   const how = { strategy: "range", sessionTimeoutMs: 60 * second, returning: true } as const;
@@ -115,11 +112,10 @@ Deno.test("attack: heartbeats are held whose callers have gone", async () => {
   const startMs = managers.clock.monotonicMs();
   await managers.clock.settle(held);
   assert(managers.clock.monotonicMs() - startMs < second);
-  managers.stop();
 });
 
 Deno.test("attack: members that come or release together make a command that no frame can hold", async () => {
-  const managers = await managersOfGroups();
+  using managers = await managersOfGroups();
   await managers.createTopic("t");
   const names = Array.from({ length: 63 }, (_, at) => `${at}`.padEnd(limits.nameCharacters, "x"));
   const join = (group: string, topics = names) => {
@@ -147,11 +143,10 @@ Deno.test("attack: members that come or release together make a command that no 
   managers.longestCommand = 0;
   await assertRejects(() => join("g0", [...names, ...names]), TrilogError, "1 to 64 topics");
   assertEquals(managers.longestCommand, 0, "too many topics concern no other manager");
-  managers.stop();
 });
 
 Deno.test("attack: members that say much fill the memory of the managers", async () => {
-  const managers = await managersOfGroups();
+  using managers = await managersOfGroups();
   await managers.createTopic("t");
   const { state } = managers.servers.get("m1")!.machine;
   const long = "x".repeat(limits.nameCharacters);
@@ -166,11 +161,10 @@ Deno.test("attack: members that say much fill the memory of the managers", async
   await join("small", ["t"]);
   const refused = await assertRejects(() => join("g0", ["t"]), TrilogError);
   assertEquals(refused.code, "too_many_groups");
-  managers.stop();
 });
 
 Deno.test("attack: members that join at once say more than the managers can keep", async () => {
-  const managers = await managersOfGroups();
+  using managers = await managersOfGroups();
   await managers.createTopic("t");
   const topics = Array.from({ length: 64 }, (_, at) => `${at}`.padEnd(limits.nameCharacters, "x"));
   const join = (at: number) => {
@@ -184,11 +178,10 @@ Deno.test("attack: members that join at once say more than the managers can keep
   assert(refused.length > 100 && refused.length < 300, `${refused.length} refused`);
   for (const { reason } of refused) assertEquals(reason.code, "overloaded");
   await managers.clock.settle(join(1_199));
-  managers.stop();
 });
 
 Deno.test("a member is admitted or refused by the newest rights", async () => {
-  const managers = await managersOfGroups();
+  using managers = await managersOfGroups();
   await managers.createTopic("logs");
   const grant = { right: "consume", topics: "logs" } as const;
   const users = [["root", [{ right: "admin", topics: "*" }]], ["alice", []]] as const;
@@ -210,11 +203,10 @@ Deno.test("a member is admitted or refused by the newest rights", async () => {
   assertEquals(await joinAfter(true, "m3"), "not_leader");
   assertEquals(await joinAfter(true, "m1"), "joined");
   assertEquals(await joinAfter(false, "m1"), "not_authorized");
-  managers.stop();
 });
 
 Deno.test("many changes of groups in one turn are looked at together", async () => {
-  const managers = await managersOfGroups();
+  using managers = await managersOfGroups();
   await managers.createTopic("t");
   const groups = managers.servers.get("m1")!.machine.state.groups as Map<string, ConsumerGroup>;
   let looks = 0;
@@ -230,11 +222,10 @@ Deno.test("many changes of groups in one turn are looked at together", async () 
   await Promise.all(resets);
   await managers.pass(1);
   assertEquals([groups.size, looks], [100, 1]);
-  managers.stop();
 });
 
 Deno.test("a member leaves twice without harm, but no group that does not exist", async () => {
-  const managers = await managersOfGroups();
+  using managers = await managersOfGroups();
   await managers.createTopic("t");
   const member = { group: "g", member: "a" };
   const refused = await assertRejects(() => managers.ask(leaveGroupMethod, member), TrilogError);
@@ -252,5 +243,4 @@ Deno.test("a member leaves twice without harm, but no group that does not exist"
   const left = await managers.ask(leaveGroupMethod, member);
   assert(left.generation > joined.generation);
   assertEquals(await managers.ask(leaveGroupMethod, member), left);
-  managers.stop();
 });

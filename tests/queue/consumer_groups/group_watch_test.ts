@@ -13,7 +13,7 @@ async function busyMember(world: World): Promise<Member> {
 }
 
 Deno.test("a consumer with an end waits for the partitions of a member that was killed", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const victim = await busyMember(world);
   victim.process.pause();
   const next = world.join(["t"], { until: () => 5 });
@@ -23,21 +23,19 @@ Deno.test("a consumer with an end waits for the partitions of a member that was 
   assertStringIncludes(next.consumer.waiting!, "its partitions are free 8s after");
   await world.pass(7 * second);
   assertEquals([next.end, next.seen.length, next.consumer.waiting], ["done", 5, null]);
-  await world.end();
 });
 
 Deno.test("a consumer with an end leaves the rest to members that live", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const busy = await busyMember(world);
   const next = world.join(["t"], { until: () => 5 });
   next.iterate();
   await world.pass(sessionTimeoutMs / 4 + second);
   assertEquals([next.end, next.seen.length, busy.assigned.length], ["done", 0, 1]);
-  await world.end();
 });
 
 Deno.test("a member that was killed with nothing left to consume is not waited for", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   const victim = world.join(["t"], { sessionTimeoutMs });
   victim.iterate();
   produceToAll(world, 1, 0, 5);
@@ -48,5 +46,4 @@ Deno.test("a member that was killed with nothing left to consume is not waited f
   await world.pass(second / 2);
   assertEquals(next.end, "done");
   assert(victim.seen.length === 5);
-  await world.end();
 });

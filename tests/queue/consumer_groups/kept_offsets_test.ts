@@ -1,7 +1,8 @@
 import { assertEquals } from "@std/assert";
 import { groupAnswer } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { Applier, orCode } from "../partition/support.ts";
+import { orCode } from "../../refusals.ts";
+import { Applier } from "../partition/support.ts";
 
 /** A machine and what Kafka clients do to it. */
 function started() {

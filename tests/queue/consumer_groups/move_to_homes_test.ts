@@ -39,124 +39,119 @@ function beat(members: KafkaMembers, member: string): Promise<GroupAssignment> {
 Deno.test("live members go on when homes take over, whenever a home's leader dies meanwhile", async () => {
   for (let room = 0; room < 5; room += 1) {
     const managers = managersWithHomes();
-    await KafkaMembers.with(async (members) => {
-      const kafka = members.member("k");
-      const assigned = await managers.clock.settle(kafka.takePart());
-      await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
-      const reserved = { requestId: "r", group: "empty", topic: "t" };
-      const { generation } = await managers.ask(reserveGenerationMethod, reserved);
-      const before = await managers.clock.settle(beat(members, "a"));
-      const listed = await managers.ask(listGroupsMethod, { consistency });
-      assertEquals(listed.groups.map(({ name }) => name), ["empty", "g", "own"]);
+    using members = await KafkaMembers.start(managers);
+    const kafka = members.member("k");
+    const assigned = await managers.clock.settle(kafka.takePart());
+    await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
+    const reserved = { requestId: "r", group: "empty", topic: "t" };
+    const { generation } = await managers.ask(reserveGenerationMethod, reserved);
+    const before = await managers.clock.settle(beat(members, "a"));
+    const listed = await managers.ask(listGroupsMethod, { consistency });
+    assertEquals(listed.groups.map(({ name }) => name), ["empty", "g", "own"]);
 
-      managers.level = 2;
-      for (const group of ["own", "g", "empty"]) managers.homes!.of(homeOf(group)).room = room;
-      const dying = managers.pass(second).then(() => {
-        for (const group of ["own", "g", "empty"]) managers.homes!.elect(homeOf(group));
-      });
-      const [after] = await Promise.all([managers.clock.settle(beat(members, "a")), dying]);
-      assertEquals(after, before, `after ${room} entries`);
-      assertEquals(await managers.clock.settle(kafka.heartbeat()), "none");
-      assertEquals(await managers.clock.settle(kafka.sync()), {
-        refusal: "none",
-        pending: false,
-        assignment: assigned,
-      });
-      assertEquals(await managers.ask(listGroupsMethod, { consistency }), listed);
-      const { group } = await managers.ask(describeGroupMethod, { group: "empty" });
-      assertEquals(group.generation, generation);
-      const joined = await managers.ask(joinGroupMethod, { group: "own", member: "b", ...joining });
-      assert(joined.generation > generation, "generations never fall");
-      await managers.pass(2 * second);
-      const { state } = managers.servers.get("m1")!.machine;
-      assertEquals([state.groups.size, state.kafkaGroups.size], [0, 0], "managers forget them");
-      assertEquals((await managers.ask(listGroupsMethod, { consistency })).groups.length, 3);
-    }, managers);
+    managers.level = 2;
+    for (const group of ["own", "g", "empty"]) managers.homes!.of(homeOf(group)).room = room;
+    const dying = managers.pass(second).then(() => {
+      for (const group of ["own", "g", "empty"]) managers.homes!.elect(homeOf(group));
+    });
+    const [after] = await Promise.all([managers.clock.settle(beat(members, "a")), dying]);
+    assertEquals(after, before, `after ${room} entries`);
+    assertEquals(await managers.clock.settle(kafka.heartbeat()), "none");
+    assertEquals(await managers.clock.settle(kafka.sync()), {
+      refusal: "none",
+      pending: false,
+      assignment: assigned,
+    });
+    assertEquals(await managers.ask(listGroupsMethod, { consistency }), listed);
+    const { group } = await managers.ask(describeGroupMethod, { group: "empty" });
+    assertEquals(group.generation, generation);
+    const joined = await managers.ask(joinGroupMethod, { group: "own", member: "b", ...joining });
+    assert(joined.generation > generation, "generations never fall");
+    await managers.pass(2 * second);
+    const { state } = managers.servers.get("m1")!.machine;
+    assertEquals([state.groups.size, state.kafkaGroups.size], [0, 0], "managers forget them");
+    assertEquals((await managers.ask(listGroupsMethod, { consistency })).groups.length, 3);
   }
 });
 
 Deno.test("a heartbeat that a manager holds back while a home takes over costs no membership", async () => {
   const managers = managersWithHomes();
-  await KafkaMembers.with(async (members) => {
-    await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
-    const before = await managers.clock.settle(beat(members, "a"));
-    const { generation } = before;
-    const request = { group: "own", member: "a", generation, released: [], instance: null };
-    const held = managers.call(groupHeartbeatMethod, { ...request, maxWaitMs: 8 * second });
-    const refusal = assertRejects(() => held, TrilogError);
-    await managers.pass(second);
-    managers.level = 2;
-    await managers.ask(openHomesMethod, { topics: ["t"] });
-    await managers.ask(listGroupsMethod, { consistency });
-    const { code, retryable } = await managers.clock.settle(refusal);
-    assertEquals(managers.state.groups.size, 0, "managers have forgotten the group");
-    assertEquals([code, retryable], ["unavailable", true]);
-    assertEquals(await managers.clock.settle(beat(members, "a")), before);
-  }, managers);
+  using members = await KafkaMembers.start(managers);
+  await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
+  const before = await managers.clock.settle(beat(members, "a"));
+  const { generation } = before;
+  const request = { group: "own", member: "a", generation, released: [], instance: null };
+  const held = managers.call(groupHeartbeatMethod, { ...request, maxWaitMs: 8 * second });
+  const refusal = assertRejects(() => held, TrilogError);
+  await managers.pass(second);
+  managers.level = 2;
+  await managers.ask(openHomesMethod, { topics: ["t"] });
+  await managers.ask(listGroupsMethod, { consistency });
+  const { code, retryable } = await managers.clock.settle(refusal);
+  assertEquals(managers.state.groups.size, 0, "managers have forgotten the group");
+  assertEquals([code, retryable], ["unavailable", true]);
+  assertEquals(await managers.clock.settle(beat(members, "a")), before);
 });
 
 Deno.test("a request that crosses the level's rise is carried out once", async () => {
   const managers = managersWithHomes();
-  await KafkaMembers.with(async (members) => {
-    const reset = { requestId: "r", group: "g", topic: "t" };
-    await managers.ask(reserveGenerationMethod, reset);
-    const removal = { requestId: "d", group: "g" };
-    const answer = await managers.ask(deleteGroupMethod, removal);
-    managers.level = 2;
-    await managers.pass(second);
-    assertEquals(await managers.ask(deleteGroupMethod, removal), answer, "its answer was lost");
-    // The command is in the log behind the level's entry.
-    managers.level = 1;
-    managers.replicationMs = 50;
-    const late = managers.call(joinGroupMethod, { group: "own", member: "a", ...joining });
-    await managers.pass(20);
-    managers.level = 2;
-    const refused = await assertRejects(() => managers.clock.settle(late), TrilogError);
-    assert(refused.retryable);
-    const again = () => members.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
-    await managers.clock.settle(again());
-    assertEquals((await managers.clock.settle(beat(members, "a"))).partitions.length, 6);
-  }, managers);
+  using members = await KafkaMembers.start(managers);
+  const reset = { requestId: "r", group: "g", topic: "t" };
+  await managers.ask(reserveGenerationMethod, reset);
+  const removal = { requestId: "d", group: "g" };
+  const answer = await managers.ask(deleteGroupMethod, removal);
+  managers.level = 2;
+  await managers.pass(second);
+  assertEquals(await managers.ask(deleteGroupMethod, removal), answer, "its answer was lost");
+  // The command is in the log behind the level's entry.
+  managers.level = 1;
+  managers.replicationMs = 50;
+  const late = managers.call(joinGroupMethod, { group: "own", member: "a", ...joining });
+  await managers.pass(20);
+  managers.level = 2;
+  const refused = await assertRejects(() => managers.clock.settle(late), TrilogError);
+  assert(refused.retryable);
+  const again = () => members.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
+  await managers.clock.settle(again());
+  assertEquals((await managers.clock.settle(beat(members, "a"))).partitions.length, 6);
 });
 
 Deno.test("an administrative act at a home is noted once in the managers' audit log", async () => {
   const managers = managersWithHomes();
-  await KafkaMembers.with(async () => {
-    managers.level = 2;
-    await managers.ask(openHomesMethod, { topics: ["t"] });
-    managers.principal = { kind: "user", name: "root" };
-    await managers.ask(reserveGenerationMethod, { requestId: "r", group: "g", topic: "t" });
-    const removal = { requestId: "d", group: "g" };
-    for (const _ of [1, 2]) await managers.ask(deleteGroupMethod, removal);
-    const { audit } = managers.servers.get("m1")!.machine.state;
-    assertEquals(audit.map(({ who, act, outcome }) => `${who}: ${act}: ${outcome}`), [
-      "root: reset group g in topic t: done",
-      "root: delete group g: done",
-    ]);
-  }, managers);
+  using _ = await KafkaMembers.start(managers);
+  managers.level = 2;
+  await managers.ask(openHomesMethod, { topics: ["t"] });
+  managers.principal = { kind: "user", name: "root" };
+  await managers.ask(reserveGenerationMethod, { requestId: "r", group: "g", topic: "t" });
+  const removal = { requestId: "d", group: "g" };
+  for (const _ of [1, 2]) await managers.ask(deleteGroupMethod, removal);
+  const { audit } = managers.servers.get("m1")!.machine.state;
+  assertEquals(audit.map(({ who, act, outcome }) => `${who}: ${act}: ${outcome}`), [
+    "root: reset group g in topic t: done",
+    "root: delete group g: done",
+  ]);
 });
 
 Deno.test("a home expels who is silent, but nobody while the managers are away", async () => {
   const managers = managersWithHomes();
-  await KafkaMembers.with(async (members) => {
-    managers.level = 2;
-    await managers.pass(second);
-    await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
-    const { machine } = managers.homes!.of(homeOf("own"));
-    const present = () => machine.members.memberCount("own");
-    const { call } = managers;
-    managers.call = () => Promise.reject(new TrilogError("unavailable", "Cannot ask: test"));
-    await managers.pass(60 * second);
-    assertEquals(present(), 1, "it may live, and clients of earlier releases ask managers");
-    managers.call = call;
-    await managers.pass(8 * second);
-    assertEquals(present(), 1);
-    await managers.pass(4 * second);
-    assertEquals(present(), 0);
-    await assertRejects(() => managers.clock.settle(beat(members, "a")), TrilogError, "no member");
-    await managers.pass(5 * 60 * second);
-    assertEquals(machine.members.groups.size, 0, "a group without members ends");
-  }, managers);
+  using members = await KafkaMembers.start(managers);
+  managers.level = 2;
+  await managers.pass(second);
+  await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
+  const { machine } = managers.homes!.of(homeOf("own"));
+  const present = () => machine.members.memberCount("own");
+  const { call } = managers;
+  managers.call = () => Promise.reject(new TrilogError("unavailable", "Cannot ask: test"));
+  await managers.pass(60 * second);
+  assertEquals(present(), 1, "it may live, and clients of earlier releases ask managers");
+  managers.call = call;
+  await managers.pass(8 * second);
+  assertEquals(present(), 1);
+  await managers.pass(4 * second);
+  assertEquals(present(), 0);
+  await assertRejects(() => managers.clock.settle(beat(members, "a")), TrilogError, "no member");
+  await managers.pass(5 * 60 * second);
+  assertEquals(machine.members.groups.size, 0, "a group without members ends");
 });
 
 Deno.test("a home divides what partitions there are, as the newest metadata say", () => {
@@ -199,56 +194,53 @@ Deno.test("a home divides what partitions there are, as the newest metadata say"
 
 Deno.test("a home expels a dead member that it has taken over from the managers", async () => {
   const managers = managersWithHomes();
-  await KafkaMembers.with(async (members) => {
-    for (const member of ["dead", "living"]) {
-      await managers.ask(joinGroupMethod, { group: "own", member, ...joining });
-    }
-    managers.level = 2;
-    const { machine } = managers.homes!.of(homeOf("own"));
-    for (let at = 0; at < 40; at += 1) {
-      const heartbeat = { member: "living", generation: 0, released: [], instance: null };
-      const beat = members.ask(groupHeartbeatMethod, { group: "own", ...heartbeat, maxWaitMs: 0 });
-      await managers.clock.settle(beat);
-      await managers.pass(second);
-    }
-    assertEquals(machine.members.memberCount("own"), 1);
-  }, managers);
+  using members = await KafkaMembers.start(managers);
+  for (const member of ["dead", "living"]) {
+    await managers.ask(joinGroupMethod, { group: "own", member, ...joining });
+  }
+  managers.level = 2;
+  const { machine } = managers.homes!.of(homeOf("own"));
+  for (let at = 0; at < 40; at += 1) {
+    const heartbeat = { member: "living", generation: 0, released: [], instance: null };
+    const beat = members.ask(groupHeartbeatMethod, { group: "own", ...heartbeat, maxWaitMs: 0 });
+    await managers.clock.settle(beat);
+    await managers.pass(second);
+  }
+  assertEquals(machine.members.memberCount("own"), 1);
 });
 
 Deno.test("managers that do not hear that a home has all are told again", async () => {
   const managers = managersWithHomes();
-  await KafkaMembers.with(async () => {
-    await managers.ask(reserveGenerationMethod, { requestId: "r", group: "g", topic: "t" });
-    const call = managers.call.bind(managers);
-    managers.call = (method, ...rest) =>
-      method.name === takenGroupsMethod.name
-        ? Promise.reject(new TrilogError("unavailable", "Cannot ask: test"))
-        : call(method, ...rest);
-    managers.level = 2;
-    await managers.ask(openHomesMethod, { topics: ["t"] });
-    await managers.ask(describeGroupMethod, { group: "g" });
-    await managers.pass(5 * second);
-    const { state } = managers.servers.get("m1")!.machine;
-    const { members } = managers.homes!.of(homeOf("g")).machine;
-    assertEquals([state.groups.size, members.groups.size], [1, 1]);
-    managers.call = call;
-    await managers.pass(2 * second);
-    assertEquals([state.groups.size, members.groups.size], [0, 1]);
-  }, managers);
+  using _ = await KafkaMembers.start(managers);
+  await managers.ask(reserveGenerationMethod, { requestId: "r", group: "g", topic: "t" });
+  const call = managers.call.bind(managers);
+  managers.call = (method, ...rest) =>
+    method.name === takenGroupsMethod.name
+      ? Promise.reject(new TrilogError("unavailable", "Cannot ask: test"))
+      : call(method, ...rest);
+  managers.level = 2;
+  await managers.ask(openHomesMethod, { topics: ["t"] });
+  await managers.ask(describeGroupMethod, { group: "g" });
+  await managers.pass(5 * second);
+  const { state } = managers.servers.get("m1")!.machine;
+  const { members } = managers.homes!.of(homeOf("g")).machine;
+  assertEquals([state.groups.size, members.groups.size], [1, 1]);
+  managers.call = call;
+  await managers.pass(2 * second);
+  assertEquals([state.groups.size, members.groups.size], [0, 1]);
 });
 
 Deno.test("a new leader of a home gives its members a whole session", async () => {
   const managers = managersWithHomes();
-  await KafkaMembers.with(async () => {
-    managers.level = 2;
-    await managers.pass(second);
-    await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
-    const present = () => managers.homes!.of(homeOf("own")).machine.members.memberCount("own");
-    await managers.pass(8 * second);
-    managers.homes!.elect(homeOf("own"));
-    await managers.pass(8 * second);
-    assertEquals(present(), 1);
-    await managers.pass(5 * second);
-    assertEquals(present(), 0);
-  }, managers);
+  using _ = await KafkaMembers.start(managers);
+  managers.level = 2;
+  await managers.pass(second);
+  await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
+  const present = () => managers.homes!.of(homeOf("own")).machine.members.memberCount("own");
+  await managers.pass(8 * second);
+  managers.homes!.elect(homeOf("own"));
+  await managers.pass(8 * second);
+  assertEquals(present(), 1);
+  await managers.pass(5 * second);
+  assertEquals(present(), 0);
 });

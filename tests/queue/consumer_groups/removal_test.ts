@@ -98,7 +98,7 @@ Deno.test("a group stored before groups had a birth keeps its offsets", () => {
 
 Deno.test("a leading manager whose clock is years ahead deletes no groups, nor does the next one", async () => {
   const dayMs = 24 * 60 * minute;
-  const managers = new Managers(undefined, undefined, 7 * dayMs);
+  using managers = new Managers(undefined, undefined, 7 * dayMs);
   managers.level = 1;
   const { clock } = managers;
   await managers.pass(1_000);
@@ -117,11 +117,10 @@ Deno.test("a leading manager whose clock is years ahead deletes no groups, nor d
   managers.elect("m3");
   await managers.pass(120 * minute);
   assertEquals(await groups(), 1);
-  managers.stop();
 });
 
 Deno.test("the leading manager deletes a group when its last member left long enough ago", async () => {
-  const managers = new Managers(undefined, undefined, minute);
+  using managers = new Managers(undefined, undefined, minute);
   managers.level = 1;
   await managers.pass(1_000);
   await managers.register("b1", "b2", "b3");
@@ -143,5 +142,4 @@ Deno.test("the leading manager deletes a group when its last member left long en
   const stored = [{ group: "kept", generation: 3 }, { group: "later", generation: 99 }];
   const { groups } = await managers.ask(deletedGroupsMethod, { groups: stored });
   assertEquals(groups, [{ group: "kept", below: 4 }]);
-  managers.stop();
 });

@@ -5,7 +5,7 @@ import { streamRoute } from "../../../lib/queue/http/streaming.ts";
 import { FakeProcess, World } from "../client/consumer_world.ts";
 
 Deno.test("a stream gives a topic's messages, and goes on behind the last event that a browser names", async () => {
-  const world = await World.create();
+  await using world = await World.create();
   await world.createTopic("t", 1);
   const partition = world.partition("t", 0);
   partition.produce("a", "b");
@@ -34,5 +34,4 @@ Deno.test("a stream gives a topic's messages, and goes on behind the last event 
   assertEquals((await next()).includes('"message":"c"'), true);
   const again = await open("topic=t", "0:1");
   assertEquals([(await again()).includes('"message":"b"')], [true]);
-  await world.end();
 });

@@ -1,18 +1,16 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { concatBytes, displayText, utf8, viewOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import type { Principal, UserVerifiers } from "../../../lib/consensus/net/credentials.ts";
 import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { readResponse, writeRequest } from "../../../lib/queue/kafka/frames.ts";
-import { Login } from "../../../lib/queue/kafka/login.ts";
 import { loginHandlers } from "../../../lib/queue/kafka/login_handlers.ts";
 import type { ApiName } from "../../../lib/queue/kafka/messages/mod.ts";
 import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire.ts";
 import type { Asked } from "./client.ts";
-import { PEER } from "./peer.ts";
+import { loginAgainst, PEER } from "./peer.ts";
 
 const verifiers = verifiersOf("pencil", () => new Uint8Array(16));
 const RIGHT = utf8("\0ann\0pencil");
@@ -32,14 +30,7 @@ class Visitor {
   constructor(withPlain = true, isReady = true) {
     const find = (name: string) => name === "ann" ? this.present : null;
     const directory = { ready: isReady, required: true, find };
-    const login = new Login({
-      clock: systemClock,
-      users: directory,
-      directory,
-      judge: (_, isRight) => isRight(),
-      principalOf: (name) => ({ kind: "user", name }),
-      newNonce: () => "n",
-      saltOf: () => new Uint8Array(16),
+    const login = loginAgainst(directory, {
       withPlain,
       admit: (principal) => this.admitted.push(principal),
     });

@@ -20,6 +20,7 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { noteActMethod } from "../../../lib/queue/protocol/users.ts";
 import { CLUSTER, eventually, TestBrokers } from "../broker/cluster.ts";
+import { topicOf } from "../client/topic_metadata.ts";
 import { RawKafkaClient } from "./client.ts";
 
 export class KafkaWorld {
@@ -157,11 +158,9 @@ export class KafkaWorld {
     return {
       clusterId: CLUSTER,
       version,
-      topics: topics.map(({ topic, groupId, epoch, replicas }) => ({
-        name: topic,
-        settings: { retentionBytes: 0, retentionMs: 0 },
-        partitions: [{ partition: 0, groupId, epoch, replicas, ...this.reported }],
-      })),
+      topics: topics.map(({ topic, groupId, epoch, replicas }) =>
+        topicOf(topic, 1, 1, { groupId, epoch, replicas, ...this.reported })
+      ),
       brokers: this.registered().map(({ id, replicaId, address, rack }) => ({
         id,
         replicaId,

@@ -30,20 +30,16 @@ export class KafkaMembers {
   constructor(readonly managers = new Managers()) {}
 
   /** At the level at which managers coordinate groups. */
-  static async with(
-    test: (members: KafkaMembers) => Promise<void>,
-    managers?: Managers,
-  ): Promise<void> {
-    const members = new KafkaMembers(managers);
-    members.managers.level = 1;
-    try {
-      await members.managers.pass(1_000);
-      await members.managers.register("b1", "b2", "b3");
-      await members.managers.createTopic("t", "m1", 6);
-      await test(members);
-    } finally {
-      members.managers.stop();
-    }
+  static async start(managers = new Managers()): Promise<KafkaMembers> {
+    managers.level = 1;
+    await managers.pass(1_000);
+    await managers.register("b1", "b2", "b3");
+    await managers.createTopic("t", "m1", 6);
+    return new KafkaMembers(managers);
+  }
+
+  [Symbol.dispose](): void {
+    this.managers.stop();
   }
 
   member(id: string, more: Partial<Member> = {}): Member {

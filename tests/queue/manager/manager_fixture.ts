@@ -178,6 +178,10 @@ export class Managers {
     this.homes?.stop();
   }
 
+  [Symbol.dispose](): void {
+    this.stop();
+  }
+
   private node(name: string, machine: MetadataMachine): ManagerNode {
     const levelOf = () => this.level;
     return {

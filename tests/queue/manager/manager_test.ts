@@ -25,7 +25,7 @@ async function refusal(run: () => Promise<unknown>, code: ErrorCode): Promise<Tr
 const everything = { topics: null, consistency: "linearizable" } as const;
 
 Deno.test("every manager answers metadata, once the leader has named the cluster", async () => {
-  const managers = new Managers();
+  using managers = new Managers();
   await refusal(() => managers.ask(metadataMethod, everything), "unavailable");
   await managers.pass(2 * second);
   for (const name of ["m1", "m2", "m3"]) {
@@ -37,59 +37,53 @@ Deno.test("every manager answers metadata, once the leader has named the cluster
       "an identity that is being replaced is not shown",
     );
   }
-  managers.stop();
 });
 
 Deno.test("any manager takes a change, and a repeated request changes nothing more", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   await managers.createTopic("logs", "m2");
   await managers.createTopic("logs", "m3");
   const { topics } = await managers.ask(metadataMethod, everything, "m1");
   assertEquals(topics.map(({ name, partitions }) => [name, partitions.length]), [["logs", 1]]);
   const again = { requestId: "another", name: "logs", partitions: 1, settings: unlimited };
   await refusal(() => managers.ask(createTopicMethod, again), "topic_exists");
-  managers.stop();
 });
 
 Deno.test("without a quorum a linearizable answer is refused and a stale one given", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   managers.elect(null);
   await refusal(() => managers.ask(metadataMethod, everything, "m2"), "unavailable");
   const stale = { topics: null, consistency: "stale" } as const;
   assertEquals((await managers.ask(metadataMethod, stale, "m2")).brokers.length, 3);
-  managers.stop();
 });
 
 Deno.test("what rests on the leader's memory is refused elsewhere with the leader's name", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   const runs = [
     () => managers.ask(heartbeatBrokerMethod, beat("b1"), "m2"),
     () => managers.ask(clusterStatusMethod, { consistency: "linearizable" }, "m2"),
   ];
   for (const run of runs) assertEquals((await refusal(run, "not_leader")).leader, "m1:9001");
-  managers.stop();
 });
 
 Deno.test("a leader that has not committed anything in its term is not trusted yet", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   managers.readReady = false;
   await refusal(() => managers.heartbeat("b1"), "unavailable");
-  managers.stop();
 });
 
 Deno.test("a heartbeat brings assignments that are newer, and none that are known", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   await managers.createTopic("logs");
   const { intervalMs, assignments } = await managers.heartbeat("b1");
   assertEquals(intervalMs, second);
   assertEquals(assignments?.replicas.map(({ groupId }) => groupId), ["p/1/0"]);
   const known = { assignmentVersion: assignments!.version };
   assertEquals((await managers.heartbeat("b1", known)).assignments, null);
-  managers.stop();
 });
 
 Deno.test("a held heartbeat is answered when assignments change, else after its wait", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   const first = await managers.heartbeat("b1");
   const held = { assignmentVersion: first.assignments!.version, maxWaitMs: 5 * second };
   const beforeMs = managers.clock.monotonicMs();
@@ -102,21 +96,19 @@ Deno.test("a held heartbeat is answered when assignments change, else after its 
   assertEquals((await managers.heartbeat("b1", next)).assignments, null);
   const waitedMs = managers.clock.monotonicMs() - beforeMs;
   assert(waitedMs >= 5 * second && waitedMs < 7 * second, `${waitedMs}`);
-  managers.stop();
 });
 
 Deno.test("a leader that is deposed answers no held heartbeat", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   const { assignments } = await managers.heartbeat("b1");
   const held = { assignmentVersion: assignments!.version, maxWaitMs: 9 * second };
   const waiting = managers.call(heartbeatBrokerMethod, beat("b1", held), "m1");
   managers.elect("m2");
   await refusal(() => managers.clock.settle(waiting), "not_leader");
-  managers.stop();
 });
 
 Deno.test("a silent broker is declared dead after the time to dead, and alive when it beats", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   for (let nowMs = 0; nowMs < 9 * second; nowMs += second) {
     await managers.heartbeat("b1");
     await managers.heartbeat("b2");
@@ -130,41 +122,37 @@ Deno.test("a silent broker is declared dead after the time to dead, and alive wh
   await managers.heartbeat("b3");
   await managers.pass(second + 10);
   assertEquals(await managers.aliveBrokers(), ["b1", "b2", "b3"]);
-  managers.stop();
 });
 
 Deno.test("a new leader goes on from the silence that was counted, and gives brokers a moment at least", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   await managers.pass(8 * second);
   managers.elect("m2");
   await managers.pass(4 * second);
   assertEquals(await managers.aliveBrokers(), ["b1", "b2", "b3"]);
   await managers.pass(3 * second);
   assertEquals(await managers.aliveBrokers(), []);
-  managers.stop();
 });
 
 Deno.test("a leader that returns has forgotten what it heard before", async () => {
-  const managers = await managersWith(1);
+  using managers = await managersWith(1);
   managers.elect("m2");
   await managers.pass(second);
   managers.elect("m1");
   await managers.pass(second);
   const { brokers } = await managers.status();
   assertEquals(brokers.map(({ lastHeartbeatMs }) => lastHeartbeatMs), [null]);
-  managers.stop();
 });
 
 Deno.test("a leader that lost its quorum hands out no assignments, they may be out of date", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   await managers.createTopic("logs");
   managers.quorum = false;
   await refusal(() => managers.heartbeat("b1"), "unavailable");
-  managers.stop();
 });
 
 Deno.test("a broker of another cluster is refused", async () => {
-  const managers = await managersWith(0);
+  using managers = await managersWith(0);
   const foreign = {
     id: "b1",
     replicaId: "r",
@@ -174,11 +162,10 @@ Deno.test("a broker of another cluster is refused", async () => {
     clusterId: "c2",
   };
   await refusal(() => managers.ask(registerBrokerMethod, foreign), "wrong_cluster");
-  managers.stop();
 });
 
 Deno.test("a name passes to a new identity only when the old one is silent", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   const wiped = {
     id: "b1",
     replicaId: "r-new",
@@ -192,11 +179,10 @@ Deno.test("a name passes to a new identity only when the old one is silent", asy
   await managers.ask(registerBrokerMethod, wiped);
   await refusal(() => managers.heartbeat("b1"), "superseded");
   await refusal(() => managers.heartbeat("b9"), "no_such_broker");
-  managers.stop();
 });
 
 Deno.test("a name passes to no new identity once another leader may hear the old one", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   const wiped = {
     id: "b1",
     replicaId: "r-new",
@@ -213,11 +199,10 @@ Deno.test("a name passes to no new identity once another leader may hear the old
   managers.replicationMs = 0;
   await managers.heartbeat("b1");
   await refusal(() => managers.heartbeat("b1", { replicaId: "r-new" }), "no_such_broker");
-  managers.stop();
 });
 
 Deno.test("at another address a new identity waits for a long silence, dead or not", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   const elsewhere = {
     id: "b1",
     replicaId: "r-new",
@@ -237,11 +222,10 @@ Deno.test("at another address a new identity waits for a long silence, dead or n
   await refusal(() => managers.ask(registerBrokerMethod, elsewhere), "unavailable");
   await managers.pass(2 * second);
   await managers.ask(registerBrokerMethod, elsewhere);
-  managers.stop();
 });
 
 Deno.test("a reported leader is in every manager's metadata, and sizes in the leader's status", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   await managers.createTopic("logs");
   const led = {
     groupId: "p/1/0",
@@ -271,11 +255,10 @@ Deno.test("a reported leader is in every manager's metadata, and sizes in the le
   await managers.pass(second);
   managers.elect("m1");
   assertEquals((await managers.status()).partitions[0].sizeBytes, 0, "old news");
-  managers.stop();
 });
 
 Deno.test("a deleted topic's replicas get tombstones, which end with the replicas", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   await managers.createTopic("logs");
   const buried = [{ groupId: "p/1/0", epoch: 1 }];
   const hosted = buried.map((where) => ({ ...where, quarantined: false, repairing: false }));
@@ -289,11 +272,10 @@ Deno.test("a deleted topic's replicas get tombstones, which end with the replica
     await managers.pass(10);
   }
   assertEquals((await managers.status()).tombstones, 0);
-  managers.stop();
 });
 
 Deno.test("attack 10: partitions beyond the cluster's limit are refused, and new ones go out together", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   const size = limits.topicPartitions;
   const topics = Math.floor(limits.usualPartitions / size);
   for (let at = 1; at <= topics; at += 1) await managers.createTopic(`t${at}`, undefined, size);
@@ -312,11 +294,10 @@ Deno.test("attack 10: partitions beyond the cluster's limit are refused, and new
   const answer = await managers.clock.settle(news);
   const added = answer.assignments!.replicas.length - assignments!.replicas.length;
   assertEquals(added, 5, "one answer for all that came within the pause");
-  managers.stop();
 });
 
 Deno.test("the request that took the last partitions may be repeated like any other", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   let left: number = limits.usualPartitions;
   for (let at = 1; left > 0; at += 1) {
     const size = Math.min(left, limits.topicPartitions);
@@ -324,11 +305,10 @@ Deno.test("the request that took the last partitions may be repeated like any ot
     left -= size;
     if (left === 0) await managers.createTopic(`t${at}`, "m2", size);
   }
-  managers.stop();
 });
 
 Deno.test("in a large cluster the heartbeats of many brokers are searched for news together", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   await managers.createTopic("logs", "m1", 1_000);
   await managers.pass(second);
   const { due } = Heartbeats.prototype;
@@ -339,19 +319,15 @@ Deno.test("in a large cluster the heartbeats of many brokers are searched for ne
       return due.apply(this, given);
     },
   });
-  try {
-    for (let beats = 0; beats < 100; beats += 1) {
-      void managers.call(heartbeatBrokerMethod, beat("b1"));
-    }
-    await managers.pass(100);
-    assert(searches >= 1 && searches <= 10, `${searches} searches`);
-  } finally {
-    managers.stop();
+  for (let beats = 0; beats < 100; beats += 1) {
+    void managers.call(heartbeatBrokerMethod, beat("b1"));
   }
+  await managers.pass(100);
+  assert(searches >= 1 && searches <= 10, `${searches} searches`);
 });
 
 Deno.test("attack: a client asks hundreds of times at once for all that there is", async () => {
-  const managers = await managersWith(3);
+  using managers = await managersWith(3);
   await managers.createTopic("t", undefined, 100);
   await managers.createTopic("small");
   managers.principal = { kind: "anonymous" };
@@ -372,15 +348,13 @@ Deno.test("attack: a client asks hundreds of times at once for all that there is
   assertEquals(await togetherOf(() => managers.call(listGroupsMethod, { consistency })), 1);
   const few = { topics: ["small"], consistency } as const;
   assertEquals(await togetherOf(() => managers.call(metadataMethod, few)), 100);
-  managers.stop();
 });
 
 Deno.test("a leader that lacks a broker's earlier heartbeats asks for whole lists at once", async () => {
-  const managers = await managersWith(1);
+  using managers = await managersWith(1);
   const news = (after: number) => ({ number: after + 1, after, gone: [], ledNoMore: [] });
   const held = { assignmentVersion: 100, maxWaitMs: 10 * second };
   assertEquals((await managers.heartbeat("b1", { ...held, news: news(7) })).resend, true);
   assertEquals((await managers.heartbeat("b1", { news: news(0) })).resend, false);
   assertEquals((await managers.heartbeat("b1", { news: news(1) })).resend, false);
-  managers.stop();
 });

@@ -39,7 +39,7 @@ async function hosted(managers: Managers): Promise<number[]> {
 }
 
 Deno.test("a dead broker's replicas are rebuilt elsewhere after the time, counted by one leader", async () => {
-  const managers = await managersWith(4, upkeep);
+  using managers = await managersWith(4, upkeep);
   await managers.createTopic("logs", "m1", 4);
   await passWith(managers, 5 * second, "b1", "b2", "b3", "b4");
   assertEquals(await hosted(managers), [3, 3, 3, 3]);
@@ -51,11 +51,10 @@ Deno.test("a dead broker's replicas are rebuilt elsewhere after the time, counte
   assertEquals(await hosted(managers), [3, 3, 3, 3], "the new leader counts again");
   await passWith(managers, 40 * second, "b1", "b2", "b3");
   assertEquals(await hosted(managers), [4, 4, 4, 0]);
-  managers.stop();
 });
 
 Deno.test("one that returns in time keeps everything, and its next absence is counted again", async () => {
-  const managers = await managersWith(4, upkeep);
+  using managers = await managersWith(4, upkeep);
   await managers.createTopic("logs", "m1", 4);
   await passWith(managers, 5 * second, "b1", "b2", "b3", "b4");
   for (let round = 0; round < 2; round += 1) {
@@ -63,11 +62,10 @@ Deno.test("one that returns in time keeps everything, and its next absence is co
     await passWith(managers, 5 * second, "b1", "b2", "b3", "b4");
   }
   assertEquals(await hosted(managers), [3, 3, 3, 3]);
-  managers.stop();
 });
 
 Deno.test("an operator's wish to rebalance ends when it is no longer repeated", async () => {
-  const managers = await managersWith(3, upkeep);
+  using managers = await managersWith(3, upkeep);
   await managers.createTopic("logs", "m1", 30);
   const all = ["b1", "b2", "b3", "b4", "b5"];
   await passWith(managers, 3 * second, "b1", "b2", "b3");
@@ -85,11 +83,10 @@ Deno.test("an operator's wish to rebalance ends when it is no longer repeated", 
     await passWith(managers, second, ...all);
   }
   assertEquals(await hosted(managers), [18, 18, 18, 18, 18]);
-  managers.stop();
 });
 
 Deno.test("only the leader rebalances; any manager takes a wish to drain or to remove", async () => {
-  const managers = await managersWith(5, upkeep);
+  using managers = await managersWith(5, upkeep);
   await managers.createTopic("logs", "m1", 5);
   const all = ["b1", "b2", "b3", "b4", "b5"];
   await passWith(managers, 2 * second, ...all);
@@ -104,5 +101,4 @@ Deno.test("only the leader rebalances; any manager takes a wish to drain or to r
   await managers.ask(removeBrokerMethod, { requestId: "remove", broker: "b5" }, "m2");
   const refused = await assertRejects(() => managers.heartbeat("b5"), TrilogError);
   assertEquals(refused.code, "superseded");
-  managers.stop();
 });

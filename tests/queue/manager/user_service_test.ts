@@ -72,7 +72,7 @@ async function refusal<Request, Answer>(
 }
 
 Deno.test("any manager refuses what a user has no right for, and notes it", async () => {
-  const managers = await world();
+  using managers = await world();
   const settings = { retentionBytes: 0, retentionMs: 0 };
   const topic = { requestId: "r1", name: "logs-new", partitions: 1, settings };
   const drain = { requestId: "r2", broker: "b1", draining: true };
@@ -120,11 +120,10 @@ Deno.test("any manager refuses what a user has no right for, and notes it", asyn
   ]);
   assertEquals(acts[4], "alice: manager.create_topic (admin logs-new): not_authorized");
   assertEquals(acts.at(-1), "anonymous: manager.create_topic (admin logs-new): unauthorized");
-  managers.stop();
 });
 
 Deno.test("attack: a user without rights changes the managers", async () => {
-  const managers = await world();
+  using managers = await world();
   const removal = { action: "remove", name: "m3", address: null, replaces: null } as const;
   const request = { requestId: "r1", deadlineMs: second, ...removal };
   managers.principal = { kind: "user", name: "alice" };
@@ -140,11 +139,10 @@ Deno.test("attack: a user without rights changes the managers", async () => {
     ["root", "remove manager m3", "done"],
     ["alice", "manager.change_managers (admin *)", "not_authorized"],
   ]);
-  managers.stop();
 });
 
 Deno.test("attack: a manager that has not joined yet is open to every client", async () => {
-  const cluster = await world();
+  using cluster = await world();
   const access = new Access(false);
   const machine = new MetadataMachine();
   let hasJoined = false;
@@ -174,7 +172,6 @@ Deno.test("attack: a manager that has not joined yet is open to every client", a
   await cluster.pass(second);
   assertEquals([open.ready, open.required], [true, false], "a new cluster has no users");
   founding.stop();
-  cluster.stop();
 });
 
 Deno.test("a manager that hears no leader may lack newer users", () => {
@@ -193,7 +190,7 @@ Deno.test("a manager that hears no leader may lack newer users", () => {
 });
 
 Deno.test("attack: managers without a majority forget the first user, the last command before", async () => {
-  const cluster = await managersWith(3);
+  using cluster = await managersWith(3);
   const { clock } = cluster;
   const verifiers = verifiersOf(1);
   const first = encodeCommand(addUser, { user: "root", verifiers, grants: [administers] });
@@ -220,11 +217,10 @@ Deno.test("attack: managers without a majority forget the first user, the last c
   const other = encodeCommand(initialise, { clusterId: "c1" });
   assertEquals([isOpen(), isOpen(other), isOpen(other, first)], [true, true, false]);
   assertEquals(isOpen(other, new Uint8Array(0)), false, "a rotted entry may be anything");
-  cluster.stop();
 });
 
 Deno.test("attack: names of a mebibyte fill the audit log", async () => {
-  const managers = await world();
+  using managers = await world();
   const settings = { retentionBytes: 0, retentionMs: 0 };
   const topic = { requestId: "t", name: "\u{1f600}".repeat(500_000), partitions: 1, settings };
   for (const [name, code] of [["alice", "not_authorized"], ["root", "invalid_topic"]]) {
@@ -235,11 +231,10 @@ Deno.test("attack: names of a mebibyte fill the audit log", async () => {
   const { entries } = await managers.ask(auditMethod, { consistency });
   const lengths = entries.slice(-2).map(({ act }) => act.length);
   assertEquals(lengths, [limits.auditCharacters, limits.auditCharacters]);
-  managers.stop();
 });
 
 Deno.test("attack: a user without rights fills the log of a manager", async () => {
-  const managers = await world();
+  using managers = await world();
   const { clock } = managers;
   const { machine, manager: { leadership } } = managers.servers.get("m1")!;
   const lines: string[] = [];
@@ -250,11 +245,10 @@ Deno.test("attack: a user without rights fills the log of a manager", async () =
   for (let at = 0; at < 1_000; at += 1) gate.refused(denial);
   await managers.pass(2 * second);
   assertEquals(lines.length, 17, "the last one names how many there were");
-  managers.stop();
 });
 
 Deno.test("attack: a user that changes its password until the managers remember nothing else", async () => {
-  const managers = await world();
+  using managers = await world();
   const change = (at: number, user: string) => {
     managers.principal = { kind: "user", name: user };
     const request = { requestId: `${user}-${at}`, user, verifiers: verifiersOf(at % 200) };
@@ -265,11 +259,10 @@ Deno.test("attack: a user that changes its password until the managers remember 
   await change(0, "root");
   await managers.pass(limits.requestLeastMemoryMs);
   await change(-1, "alice");
-  managers.stop();
 });
 
 Deno.test("attack: a password that keeps every server busy which checks it", async () => {
-  const managers = await world();
+  using managers = await world();
   managers.principal = { kind: "user", name: "alice" };
   const { "sha-256": usual } = verifiersOf(2);
   const large = new Uint8Array(65);
@@ -289,11 +282,10 @@ Deno.test("attack: a password that keeps every server busy which checks it", asy
       assertEquals(await refusal(managers, setPasswordMethod, request), "invalid_argument");
     }
   }
-  managers.stop();
 });
 
 Deno.test("attack: a user without the right speaks for members of a group", async () => {
-  const managers = await world();
+  using managers = await world();
   const joining = {
     group: "g",
     member: "victim",
@@ -319,11 +311,10 @@ Deno.test("attack: a user without the right speaks for members of a group", asyn
   managers.principal = { kind: "client" };
   const kept = await managers.ask(groupHeartbeatMethod, { ...beat, member: "victim" });
   assertEquals(kept.partitions.map(({ topic }) => topic), ["logs-web"]);
-  managers.stop();
 });
 
 Deno.test("attack: a manager that lags behind judges rights by what it has applied", async () => {
-  const managers = await world();
+  using managers = await world();
   managers.lagging = "m2";
   const joining = {
     group: "g",
@@ -355,11 +346,10 @@ Deno.test("attack: a manager that lags behind judges rights by what it has appli
   managers.principal = { kind: "user", name: "alice" };
   const forgetting = { requestId: "f", kind: "consumer", id: next } as const;
   assertEquals(await refusal(managers, forgetMethod, forgetting), "not_authorized");
-  managers.stop();
 });
 
 Deno.test("attack: a manager that was away serves users that were removed meanwhile", async () => {
-  const managers = await managersOfGroups();
+  using managers = await managersOfGroups();
   managers.lagging = "m2";
   let made = 0;
   const newId = () => ({ requestId: `r${made += 1}` });
@@ -385,11 +375,10 @@ Deno.test("attack: a manager that was away serves users that were removed meanwh
     managers.principal = { kind: "user", name: "former" };
     assertEquals(await request(), "not_authorized");
   }
-  managers.stop();
 });
 
 Deno.test("a producer is registered for a topic that was just made, and a deletion is repeated", async () => {
-  const managers = await world();
+  using managers = await world();
   managers.lagging = "m2";
   await managers.createTopic("logs-new");
   managers.principal = { kind: "user", name: "alice" };
@@ -401,11 +390,10 @@ Deno.test("a producer is registered for a topic that was just made, and a deleti
   }
   const again = { ...forgetting, requestId: "g" };
   assertEquals(await refusal(managers, forgetMethod, again), "no_such_producer");
-  managers.stop();
 });
 
 Deno.test("a request that a server passes on is judged and noted as its client's", async () => {
-  const managers = await world();
+  using managers = await world();
   const settings = { retentionBytes: 0, retentionMs: 0 };
   const ask = (name: string, principal: Principal) => {
     const request = { requestId: `${name}-of-${nameOf(principal)}`, name, partitions: 1, settings };
@@ -438,11 +426,10 @@ Deno.test("a request that a server passes on is judged and noted as its client's
     ["anonymous", "10.0.0.9:1234", "manager.create_topic (admin app)", "unauthorized"],
     ["root", "10.0.0.9:1234", "delete messages of web/0", "not_authorized"],
   ]);
-  managers.stop();
 });
 
 Deno.test("attack: a producer that registers while its topic is deleted does not make it again", async () => {
-  const managers = await world();
+  using managers = await world();
   managers.replicationMs = 10;
   managers.principal = { kind: "client" };
   const deleted = managers.call(deleteTopicMethod, { requestId: "d", name: "logs-web" });
@@ -456,11 +443,10 @@ Deno.test("attack: a producer that registers while its topic is deleted does not
   assertEquals(await refusal(managers, registerMethod, producer), "no_such_topic");
   await deleted;
   assertEquals(managers.servers.get("m1")!.machine.state.topics.size, 0);
-  managers.stop();
 });
 
 Deno.test("a broker that waits hears of a change of users at once", async () => {
-  const managers = await world();
+  using managers = await world();
   const first = await managers.ask(userDirectoryMethod, { knownVersion: 0, maxWaitMs: 0 });
   assertEquals(first.users?.map(({ name }) => name), ["alice", "root"]);
   const known = { knownVersion: first.version, maxWaitMs: 10 * second };
@@ -472,7 +458,6 @@ Deno.test("a broker that waits hears of a change of users at once", async () => 
   const news = await managers.clock.settle(waiting);
   assertEquals(news.users?.[0].grants, []);
   assertEquals(managers.clock.monotonicMs() - startMs < second, true);
-  managers.stop();
 });
 
 Deno.test("whoami names the user and the rights, and whether the cluster has users", async () => {
@@ -485,7 +470,7 @@ Deno.test("whoami names the user and the rights, and whether the cluster has use
     required: false,
   });
   open.stop();
-  const managers = await world();
+  using managers = await world();
   managers.principal = { kind: "user", name: "alice" };
   const grants = [{ right: "produce", topics: "logs-*" }] as const;
   assertEquals(await managers.ask(whoamiMethod, { consistency }), {
@@ -494,5 +479,4 @@ Deno.test("whoami names the user and the rights, and whether the cluster has use
     grants,
     required: true,
   });
-  managers.stop();
 });

@@ -19,7 +19,8 @@ import {
   produceAnswer,
 } from "../../../lib/queue/partition/commands.ts";
 import { TimeIndex } from "../../../lib/queue/partition/time_index.ts";
-import { Applier, batchOf, orCode, sentBy } from "./support.ts";
+import { orCode } from "../../refusals.ts";
+import { Applier, batchOf, sentBy } from "./support.ts";
 
 const fresh = () => new Applier(new PartitionMachine());
 const produced = (applier: Applier, batch: Uint8Array) =>

@@ -10,8 +10,9 @@ import {
   groupAnswer,
   produceAnswer,
 } from "../../../lib/queue/partition/commands.ts";
+import { orCode } from "../../refusals.ts";
 import { PartitionModel } from "./model.ts";
-import { Applier, batchOf, orCode, sentBy } from "./support.ts";
+import { Applier, batchOf, sentBy } from "./support.ts";
 
 const STEPS = 250;
 const SEEDS = 30;

@@ -10,7 +10,8 @@ import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { produceAnswer } from "../../../lib/queue/partition/commands.ts";
 import { MOST_PRODUCERS, ProducerTable } from "../../../lib/queue/partition/producers.ts";
 import { MOST_REQUESTS, RequestTable } from "../../../lib/queue/partition/requests.ts";
-import { Applier, orCode, sentBy } from "./support.ts";
+import { orCode } from "../../refusals.ts";
+import { Applier, sentBy } from "./support.ts";
 
 const header = readBatchHeader(sentBy(0, 0));
 

@@ -5,7 +5,6 @@ import type { Packable } from "../../../lib/base/msgpack.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
 import type { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { encodeCommand, type PartitionCommand } from "../../../lib/queue/partition/commands.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 
 /** A batch of `count` small messages. */
 export function batchOf(count: number, options: FinishOptions = {}, timestampMs = 1_000) {
@@ -50,16 +49,6 @@ export class Applier {
   /** Entries that do not reach the machine: no-ops and memberships. */
   pass(entries: number): void {
     this.index += entries;
-  }
-}
-
-/** What `act` returns, or the code of the refusal it ends in. */
-export function orCode<T>(act: () => T): T | string {
-  try {
-    return act();
-  } catch (thrown) {
-    if (thrown instanceof TrilogError) return thrown.code;
-    throw thrown;
   }
 }
 

@@ -9,7 +9,8 @@ import {
   type EndedTransaction,
   produceAnswer,
 } from "../../../lib/queue/partition/commands.ts";
-import { Applier, batchOf, orCode } from "../partition/support.ts";
+import { orCode } from "../../refusals.ts";
+import { Applier, batchOf } from "../partition/support.ts";
 
 const P = 2 ** 51;
 

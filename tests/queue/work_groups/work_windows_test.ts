@@ -6,15 +6,9 @@ import { encodeChanges } from "../../../lib/queue/groups/changes.ts";
 import { encodeCommand, type HomeCommand } from "../../../lib/queue/groups/commands.ts";
 import { later } from "../../../lib/queue/groups/work_rules.ts";
 import { UNCHANGED_SETTINGS, type WantedSettings } from "../../../lib/queue/protocol/work.ts";
-import { ask, resultOf, WorkWorld } from "./work_world.ts";
+import { ask, filled, resultOf, WorkWorld } from "./work_world.ts";
 
 const TAKE = { turn: 1, room: 1_000, maxWaitMs: 1_000 };
-
-function filled(jobs: number, ...settings: ConstructorParameters<typeof WorkWorld>): WorkWorld {
-  const world = new WorkWorld(...settings);
-  for (let at = 0; at < jobs; at += 1) world.produce(0);
-  return world;
-}
 
 function apply(world: WorkWorld, command: HomeCommand, term = world.term) {
   const context = { index: world.index += 1, term: world.term, timeMs: 0 };

@@ -204,3 +204,13 @@ export const resultOf = ({ lane, offset, delivery }: WorkJob, outcome: Outcome):
 export async function ask(world: WorkWorld, ...request: Parameters<WorkWorld["request"]>) {
   return (await world.settle(world.leader.work(world.request(...request), "host"))).jobs;
 }
+
+/** A world with so many jobs in its first partition. */
+export function filled(
+  jobs: number,
+  ...settings: ConstructorParameters<typeof WorkWorld>
+): WorkWorld {
+  const world = new WorkWorld(...settings);
+  for (let at = 0; at < jobs; at += 1) world.produce(0);
+  return world;
+}

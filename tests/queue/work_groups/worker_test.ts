@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Worker } from "../../../lib/queue/client/worker.ts";
 import type { WorkAccess, WorkOptions } from "../../../lib/queue/client/work_options.ts";
 import type { WorkRequest } from "../../../lib/queue/protocol/work.ts";
-import { WorkWorld } from "./work_world.ts";
+import { filled, WorkWorld } from "./work_world.ts";
 
 function hire(world: WorkWorld, name: string, options: Partial<WorkOptions> = {}): Worker {
   const access = {
@@ -14,12 +14,6 @@ function hire(world: WorkWorld, name: string, options: Partial<WorkOptions> = {}
       world.leader.work(request, "host"),
   } as unknown as WorkAccess;
   return new Worker(access, ["jobs"], { group: "g", ...options });
-}
-
-function filled(jobs: number): WorkWorld {
-  const world = new WorkWorld();
-  for (let at = 0; at < jobs; at += 1) world.produce(0);
-  return world;
 }
 
 Deno.test("a worker that was stopped keeps the lease of the job that it has begun, then it is gone", async () => {

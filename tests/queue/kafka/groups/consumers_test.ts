@@ -65,65 +65,62 @@ class JavaConsumer {
 }
 
 Deno.test("a partition moves once its consumer has committed and released it", async () => {
-  await GroupsWorld.with(async (world) => {
-    const first = new JavaConsumer(world, "a");
-    assertEquals(await first.reconcile(), [0, 1, 2, 3, 4, 5]);
-    const second = new JavaConsumer(world, "b");
-    assertEquals(await second.reconcile(), [], "all are still another one's");
+  using world = await GroupsWorld.start();
+  const first = new JavaConsumer(world, "a");
+  assertEquals(await first.reconcile(), [0, 1, 2, 3, 4, 5]);
+  const second = new JavaConsumer(world, "b");
+  assertEquals(await second.reconcile(), [], "all are still another one's");
 
-    const { assignment } = await first.beat();
-    const kept = assignment!.topicPartitions.flatMap(({ partitions }) => [...partitions]);
-    assertEquals(kept.length, 3);
-    const moved = first.owned.filter((partition) => !kept.includes(partition));
-    assertEquals(await first.commit(moved[0], 7), kafkaError.none);
-    assertEquals(await second.reconcile(), [], "it was not released yet");
-    first.owned = kept;
-    assertEquals((await first.beat()).assignment, null, "nothing new for it");
-    assertEquals(await second.reconcile(), moved);
-    assertEquals(await first.commit(moved[0], 9), kafkaError.staleMemberEpoch);
-    assertEquals(await second.commit(moved[0], 8), kafkaError.none);
+  const { assignment } = await first.beat();
+  const kept = assignment!.topicPartitions.flatMap(({ partitions }) => [...partitions]);
+  assertEquals(kept.length, 3);
+  const moved = first.owned.filter((partition) => !kept.includes(partition));
+  assertEquals(await first.commit(moved[0], 7), kafkaError.none);
+  assertEquals(await second.reconcile(), [], "it was not released yet");
+  first.owned = kept;
+  assertEquals((await first.beat()).assignment, null, "nothing new for it");
+  assertEquals(await second.reconcile(), moved);
+  assertEquals(await first.commit(moved[0], 9), kafkaError.staleMemberEpoch);
+  assertEquals(await second.commit(moved[0], 8), kafkaError.none);
 
-    const { groups: [described] } = await world.ask("ConsumerGroupDescribe", {
-      groupIds: ["g"],
-      includeAuthorizedOperations: false,
-    });
-    assertEquals([described.groupState, described.assignorName], ["Stable", "uniform"]);
-    assertEquals(
-      described.members.map(({ memberId, assignment }) => [
-        memberId,
-        assignment.topicPartitions[0].partitions,
-      ]),
-      [["a", kept], ["b", moved]],
-    );
-    assertEquals((await second.beat(-1)).memberEpoch, -1);
-    assertEquals((await first.reconcile()).length, 6);
+  const { groups: [described] } = await world.ask("ConsumerGroupDescribe", {
+    groupIds: ["g"],
+    includeAuthorizedOperations: false,
   });
+  assertEquals([described.groupState, described.assignorName], ["Stable", "uniform"]);
+  assertEquals(
+    described.members.map(({ memberId, assignment }) => [
+      memberId,
+      assignment.topicPartitions[0].partitions,
+    ]),
+    [["a", kept], ["b", moved]],
+  );
+  assertEquals((await second.beat(-1)).memberEpoch, -1);
+  assertEquals((await first.reconcile()).length, 6);
 });
 
 Deno.test("a consumer that was expelled, or replaced under its instance, is told so", async () => {
-  await GroupsWorld.with(async (world) => {
-    const first = new JavaConsumer(world, "a", { instanceId: "place" });
-    await first.reconcile();
-    assertEquals((await first.beat(-2)).memberEpoch, -2);
-    const next = new JavaConsumer(world, "b", { instanceId: "place" });
-    assertEquals((await next.reconcile()).length, 6);
-    first.epoch = 1;
-    assertEquals((await first.beat()).errorCode, kafkaError.unreleasedInstanceId);
-    await next.beat(-1);
-    assertEquals((await next.beat(5)).errorCode, kafkaError.unknownMemberId);
-    const other = new JavaConsumer(world, "c", { serverAssignor: "mine" });
-    assertEquals((await other.beat()).errorCode, kafkaError.unsupportedAssignor);
-  });
+  using world = await GroupsWorld.start();
+  const first = new JavaConsumer(world, "a", { instanceId: "place" });
+  await first.reconcile();
+  assertEquals((await first.beat(-2)).memberEpoch, -2);
+  const next = new JavaConsumer(world, "b", { instanceId: "place" });
+  assertEquals((await next.reconcile()).length, 6);
+  first.epoch = 1;
+  assertEquals((await first.beat()).errorCode, kafkaError.unreleasedInstanceId);
+  await next.beat(-1);
+  assertEquals((await next.beat(5)).errorCode, kafkaError.unknownMemberId);
+  const other = new JavaConsumer(world, "c", { serverAssignor: "mine" });
+  assertEquals((await other.beat()).errorCode, kafkaError.unsupportedAssignor);
 });
 
 Deno.test("members that divide partitions among themselves have their group to themselves", async () => {
-  await GroupsWorld.with(async (world) => {
-    await world.join("g");
-    const consumer = new JavaConsumer(world, "a");
-    const { errorCode, errorMessage } = await consumer.beat();
-    assertEquals(errorCode, kafkaError.groupIdNotFound);
-    assert(errorMessage?.includes("divide the partitions among themselves"));
-  });
+  using world = await GroupsWorld.start();
+  await world.join("g");
+  const consumer = new JavaConsumer(world, "a");
+  const { errorCode, errorMessage } = await consumer.beat();
+  assertEquals(errorCode, kafkaError.groupIdNotFound);
+  assert(errorMessage?.includes("divide the partitions among themselves"));
 });
 
 /** Heartbeats of one member, which say only what is given; they give an error, or a count of partitions. */
@@ -151,29 +148,27 @@ function beatsOf(world: GroupsWorld) {
 }
 
 Deno.test("a pattern finds topics that come later, also after a change of brokers", async () => {
-  await GroupsWorld.with(async (world) => {
-    const beat = beatsOf(world);
-    world.topicNames = ["other", "s"];
-    assertEquals(await beat({ memberEpoch: 0, subscribedTopicRegex: "(" }), {
-      error: kafkaError.invalidRegularExpression,
-    });
-    assertEquals(await beat({ memberEpoch: 0, subscribedTopicRegex: "s|t" }), 0);
-    assertEquals(await beat({}, 2), { error: kafkaError.notCoordinator }, "it is to say all again");
-    assertEquals(await beat({ subscribedTopicRegex: "s|t" }, 2), 0);
-    world.topicNames = ["other", "s", "t"];
-    await world.pass(2_000);
-    assertEquals(await beat({}, 2), 6);
-    assertEquals(await beat({ subscribedTopicRegex: "s" }, 2), 0);
+  using world = await GroupsWorld.start();
+  const beat = beatsOf(world);
+  world.topicNames = ["other", "s"];
+  assertEquals(await beat({ memberEpoch: 0, subscribedTopicRegex: "(" }), {
+    error: kafkaError.invalidRegularExpression,
   });
+  assertEquals(await beat({ memberEpoch: 0, subscribedTopicRegex: "s|t" }), 0);
+  assertEquals(await beat({}, 2), { error: kafkaError.notCoordinator }, "it is to say all again");
+  assertEquals(await beat({ subscribedTopicRegex: "s|t" }, 2), 0);
+  world.topicNames = ["other", "s", "t"];
+  await world.pass(2_000);
+  assertEquals(await beat({}, 2), 6);
+  assertEquals(await beat({ subscribedTopicRegex: "s" }, 2), 0);
 });
 
 Deno.test("a consumer that has lost its place does not slip in again by naming its topics", async () => {
-  await GroupsWorld.with(async (world) => {
-    const beat = beatsOf(world);
-    assertEquals(await beat({ memberEpoch: 0, subscribedTopicNames: ["t"] }), 6);
-    await beat({ memberEpoch: -1 });
-    assertEquals(await beat({ subscribedTopicNames: ["t"] }), {
-      error: kafkaError.unknownMemberId,
-    });
+  using world = await GroupsWorld.start();
+  const beat = beatsOf(world);
+  assertEquals(await beat({ memberEpoch: 0, subscribedTopicNames: ["t"] }), 6);
+  await beat({ memberEpoch: -1 });
+  assertEquals(await beat({ subscribedTopicNames: ["t"] }), {
+    error: kafkaError.unknownMemberId,
   });
 });

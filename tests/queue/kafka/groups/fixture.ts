@@ -29,10 +29,12 @@ import {
   keptOffsetMethod,
   listOffsetsMethod,
 } from "../../../../lib/queue/protocol/mod.ts";
+import { topicOf } from "../../client/topic_metadata.ts";
 import { KafkaMembers } from "../../manager/kafka_group_fixture.ts";
 import { Applier } from "../../partition/support.ts";
 
 const PARTITIONS = 6;
+const UNLED = { groupId: "p", replicas: [], leader: null, leaderTerm: 0 };
 
 /** A partition that is led here and applies at once. */
 function partition(): { readonly machine: PartitionMachine; readonly kept: GroupOffsets } {
@@ -86,8 +88,12 @@ export class GroupsWorld {
     this.brokers = { 1: groupHandlers(this.host(1)), 2: groupHandlers(this.host(2)) };
   }
 
-  static async with(test: (world: GroupsWorld) => Promise<void>): Promise<void> {
-    await KafkaMembers.with((members) => test(new GroupsWorld(members)));
+  static async start(): Promise<GroupsWorld> {
+    return new GroupsWorld(await KafkaMembers.start());
+  }
+
+  [Symbol.dispose](): void {
+    this.members.managers.stop();
   }
 
   /** Asks a broker, by default as {@link newestOf} says; fields that are left out have their defaults. */
@@ -159,19 +165,7 @@ export class GroupsWorld {
         return Promise.resolve({ self: node(nodeId), alive });
       },
       queue: {
-        topic: (name) =>
-          Promise.resolve({
-            name,
-            settings: { retentionBytes: 0, retentionMs: 0 },
-            partitions: this.partitions.map((_, partition) => ({
-              partition,
-              groupId: "p",
-              epoch: 1,
-              replicas: [],
-              leader: null,
-              leaderTerm: 0,
-            })),
-          }),
+        topic: (name) => Promise.resolve(topicOf(name, PARTITIONS, 1, UNLED)),
         partitionRequest: async (topic, index, method, request, { deadlineMs }) => {
           if (index >= this.leaderlessFrom) {
             await sleep(this.members.managers.clock, deadlineMs);

@@ -1,12 +1,11 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { textOf, utf8 } from "../../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
-import { systemClock } from "../../../../lib/base/system_clock.ts";
 import type { Principal } from "../../../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../../../lib/consensus/net/scram.ts";
-import { Login } from "../../../../lib/queue/kafka/login.ts";
 import { loginHandlers } from "../../../../lib/queue/kafka/login_handlers.ts";
 import { logIn, type LoginPath } from "../../../../lib/queue/kafka/remote/login.ts";
+import { loginAgainst } from "../peer.ts";
 
 const verifiers = verifiersOf("pencil", () => new Uint8Array(16));
 
@@ -15,15 +14,8 @@ function server(isPrivate: boolean, only: string | null = null) {
   const admitted: Principal[] = [];
   const find = (name: string) => name === "a=n,n" ? verifiers : null;
   const directory = { ready: true, required: true, find };
-  const login = new Login({
-    clock: systemClock,
-    users: directory,
-    directory,
-    judge: (_, isRight) => isRight(),
-    principalOf: (name) => ({ kind: "user", name }),
+  const login = loginAgainst(directory, {
     newNonce: () => "server",
-    saltOf: () => new Uint8Array(16),
-    withPlain: true,
     admit: (principal) => admitted.push(principal),
   });
   const asked: string[] = [];

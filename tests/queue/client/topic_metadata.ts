@@ -1,0 +1,23 @@
+import type { PartitionMetadata, TopicMetadata } from "../../../lib/queue/protocol/mod.ts";
+
+/** The topic of that number as managers describe it; `r1` has each partition and leads it, unless `more` differs. */
+export function topicOf(
+  name: string,
+  partitions = 1,
+  number = 1,
+  more: Partial<PartitionMetadata> = {},
+): TopicMetadata {
+  return {
+    name,
+    settings: { retentionBytes: 0, retentionMs: 0 },
+    partitions: Array.from({ length: partitions }, (_, partition) => ({
+      partition,
+      groupId: `p/${number}/${partition}`,
+      epoch: 1,
+      replicas: ["r1"],
+      leader: "r1",
+      leaderTerm: 1,
+      ...more,
+    })),
+  };
+}
