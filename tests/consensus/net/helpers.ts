@@ -193,16 +193,23 @@ export class TestNode implements PeerHandler {
     this.peers.close();
     await this.mux.close();
   }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
 }
 
 /** A well-behaved client. */
-export function newClient(options: { policy?: HandshakePolicy; clock?: Clock } = {}): RpcClient {
-  return new RpcClient({
+export function newClient(
+  options: { policy?: HandshakePolicy; clock?: Clock } = {},
+): RpcClient & Disposable {
+  const client = new RpcClient({
     policy: options.policy ?? clientPolicy("tester"),
     clock: options.clock ?? systemClock,
     random: new Prng(1),
     counters: newCounters(),
   });
+  return Object.assign(client, { [Symbol.dispose]: () => client.close() });
 }
 
 export function encodeFrames(...values: Packable[]): Uint8Array {

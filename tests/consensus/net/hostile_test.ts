@@ -29,18 +29,13 @@ async function beside(
   attack: (node: TestNode, client: RpcClient) => Promise<void>,
   options: NodeOptions = {},
 ): Promise<void> {
-  const node = new TestNode(options);
-  const client = newClient();
+  await using node = new TestNode(options);
+  using client = newClient();
   const ask = () => client.call(node.address, "echo", "hello", { deadlineMs: 5_000 });
-  try {
-    assertEquals(await ask(), "hello");
-    await Promise.all([attack(node, client), ask(), ask()]);
-    assertEquals(await ask(), "hello");
-    assert(node.mux.connections().some((identity) => identity.name === "tester"));
-  } finally {
-    client.close();
-    await node.close();
-  }
+  assertEquals(await ask(), "hello");
+  await Promise.all([attack(node, client), ask(), ask()]);
+  assertEquals(await ask(), "hello");
+  assert(node.mux.connections().some((identity) => identity.name === "tester"));
 }
 
 /** Sends bytes on a connection of their own; the code in the last frame before it was closed. */

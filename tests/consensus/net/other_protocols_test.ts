@@ -37,39 +37,30 @@ async function exchange(address: string, ...parts: Uint8Array[]): Promise<Uint8A
 }
 
 Deno.test("a connection that begins like another protocol goes to its handler", async () => {
-  const node = new TestNode();
+  await using node = new TestNode();
   const mirror = new Mirror();
   node.mux.register(mirror);
-  try {
-    const answer = await exchange(node.address, KAFKA_BYTES);
-    assertEquals(answer, concatBytes([KAFKA_BYTES, Uint8Array.of(7)]));
-    const dribbled = await exchange(node.address, KAFKA_BYTES.slice(0, 2), KAFKA_BYTES.slice(2, 5));
-    assertEquals(dribbled, concatBytes([KAFKA_BYTES.slice(0, 5), Uint8Array.of(7)]));
-    assertEquals(mirror.seen[0].access.anonymous, true);
-    await until(() => node.counters.connections === 0, "both connections are counted out");
+  const answer = await exchange(node.address, KAFKA_BYTES);
+  assertEquals(answer, concatBytes([KAFKA_BYTES, Uint8Array.of(7)]));
+  const dribbled = await exchange(node.address, KAFKA_BYTES.slice(0, 2), KAFKA_BYTES.slice(2, 5));
+  assertEquals(dribbled, concatBytes([KAFKA_BYTES.slice(0, 5), Uint8Array.of(7)]));
+  assertEquals(mirror.seen[0].access.anonymous, true);
+  await until(() => node.counters.connections === 0, "both connections are counted out");
 
-    const client = newClient();
-    assertEquals(await client.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
-    client.close();
-  } finally {
-    await node.close();
-  }
+  using client = newClient();
+  assertEquals(await client.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
 });
 
 Deno.test("a connection that speaks no protocol of this port is closed at once", async () => {
-  const node = new TestNode();
-  try {
-    const tlsHello = Uint8Array.of(0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0);
-    assertEquals(await exchange(node.address, tlsHello), new Uint8Array(0));
-    assertEquals(await exchange(node.address, KAFKA_BYTES), new Uint8Array(0), "without a handler");
-  } finally {
-    await node.close();
-  }
+  await using node = new TestNode();
+  const tlsHello = Uint8Array.of(0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0);
+  assertEquals(await exchange(node.address, tlsHello), new Uint8Array(0));
+  assertEquals(await exchange(node.address, KAFKA_BYTES), new Uint8Array(0), "without a handler");
 });
 
 Deno.test("a handler that has not ended yet keeps no place for new connections", async () => {
   const clock = new HeldClock(limits.strangerMs);
-  const node = new TestNode({ maxConnections: 20, clock });
+  await using node = new TestNode({ maxConnections: 20, clock });
   const { promise: end, resolve } = Promise.withResolvers<void>();
   let serving = false;
   const serve = () => {
@@ -89,43 +80,33 @@ Deno.test("a handler that has not ended yet keeps no place for new connections",
     for (const socket of [slow, ...flood]) socket.close();
   } finally {
     resolve();
-    await node.close();
   }
 });
 
 Deno.test("a connection of another protocol without a login is closed in time", async () => {
   const clock = new HeldClock(limits.strangerMs);
-  const node = new TestNode({ clock });
+  await using node = new TestNode({ clock });
   const mirror = new Mirror();
   mirror.admits = false;
   node.mux.register(mirror);
-  try {
-    const socket = await RawSocket.connect(node.address);
-    await socket.write(KAFKA_BYTES);
-    await until(() => mirror.seen.length === 1, "the handler has it");
-    const { signal } = mirror.seen[0];
-    assertEquals(signal.aborted, false);
-    clock.runHeld();
-    assertEquals(signal.aborted, true, "its handler learns of it without reading");
-    assertEquals(await socket.bytesUntilClosed(), new Uint8Array(0));
-  } finally {
-    await node.close();
-  }
+  const socket = await RawSocket.connect(node.address);
+  await socket.write(KAFKA_BYTES);
+  await until(() => mirror.seen.length === 1, "the handler has it");
+  const { signal } = mirror.seen[0];
+  assertEquals(signal.aborted, false);
+  clock.runHeld();
+  assertEquals(signal.aborted, true, "its handler learns of it without reading");
+  assertEquals(await socket.bytesUntilClosed(), new Uint8Array(0));
 });
 
 Deno.test("methods for peers refuse clients by name", async () => {
-  const node = new TestNode();
+  await using node = new TestNode();
   node.rpc.handle("secret", () => "answered", "peers");
-  const client = newClient();
-  try {
-    const error = await assertRejects(
-      () => client.call(node.address, "secret", null, { deadlineMs: 5_000 }),
-      TrilogError,
-      'Cannot call "secret": it is for servers of the cluster only',
-    );
-    assertEquals(error.code, "unauthorized");
-  } finally {
-    client.close();
-    await node.close();
-  }
+  using client = newClient();
+  const error = await assertRejects(
+    () => client.call(node.address, "secret", null, { deadlineMs: 5_000 }),
+    TrilogError,
+    'Cannot call "secret": it is for servers of the cluster only',
+  );
+  assertEquals(error.code, "unauthorized");
 });

@@ -15,30 +15,17 @@ async function codeOf(call: Promise<Packable>): Promise<string> {
   return `${error.code}${error.outcomeUnknown ? " (unknown)" : ""}`;
 }
 
-async function withNode(
-  run: (node: TestNode, client: ReturnType<typeof newClient>) => Promise<void>,
-): Promise<void> {
-  const node = new TestNode();
-  const client = newClient();
-  try {
-    await run(node, client);
-  } finally {
-    client.close();
-    await node.close();
-  }
-}
-
 Deno.test("a call is answered by its method with the values it was given", async () => {
-  await withNode(async (node, client) => {
-    const params = [1, "x", new Uint8Array([1, 2]), { a: null }, true, -5, 2 ** 40];
-    assertEquals(await client.call(node.address, "echo", params, SOON), params);
-  });
+  await using node = new TestNode();
+  using client = newClient();
+  const params = [1, "x", new Uint8Array([1, 2]), { a: null }, true, -5, 2 ** 40];
+  assertEquals(await client.call(node.address, "echo", params, SOON), params);
 });
 
 Deno.test("a server is not asked for what its level does not have", async () => {
   for (const [level, outcome] of [[1, "unsupported_version"], [2, "answered"]] as const) {
-    const node = new TestNode({ level });
-    const client = newClient();
+    await using node = new TestNode({ level });
+    using client = newClient();
     let asked = 0;
     node.rpc.handle("count", () => ++asked);
     const judge = (level: number) => {
@@ -50,157 +37,154 @@ Deno.test("a server is not asked for what its level does not have", async () => 
       assertEquals(await call.then(() => "answered", ({ code }) => code), outcome);
     }
     assertEquals(asked, level === 1 ? 0 : 2);
-    client.close();
-    await node.close();
   }
 });
 
 Deno.test("ten thousand calls share one connection and few writes", async () => {
-  await withNode(async (node, client) => {
-    const calls = Array.from(
-      { length: 10_000 },
-      (_, i) => client.call(node.address, "echo", i, { deadlineMs: 60_000 }),
-    );
-    assertEquals(await Promise.all(calls), Array.from({ length: 10_000 }, (_, i) => i));
-    assertEquals(node.counters.connections, 1);
-    assertLess(node.counters.writes, 500);
-  });
+  await using node = new TestNode();
+  using client = newClient();
+  const calls = Array.from(
+    { length: 10_000 },
+    (_, i) => client.call(node.address, "echo", i, { deadlineMs: 60_000 }),
+  );
+  assertEquals(await Promise.all(calls), Array.from({ length: 10_000 }, (_, i) => i));
+  assertEquals(node.counters.connections, 1);
+  assertLess(node.counters.writes, 500);
 });
 
 Deno.test("answers come in the order in which handlers finish, not in that of the calls", async () => {
-  await withNode(async (node, client) => {
-    const first = Promise.withResolvers<Packable>();
-    node.rpc.handle("first", () => first.promise);
-    const order: string[] = [];
-    const slow = client.call(node.address, "first", null, SOON).then(() => order.push("slow"));
-    await client.call(node.address, "echo", 1, SOON).then(() => order.push("quick"));
-    first.resolve(null);
-    await slow;
-    assertEquals(order, ["quick", "slow"]);
-  });
+  await using node = new TestNode();
+  using client = newClient();
+  const first = Promise.withResolvers<Packable>();
+  node.rpc.handle("first", () => first.promise);
+  const order: string[] = [];
+  const slow = client.call(node.address, "first", null, SOON).then(() => order.push("slow"));
+  await client.call(node.address, "echo", 1, SOON).then(() => order.push("quick"));
+  first.resolve(null);
+  await slow;
+  assertEquals(order, ["quick", "slow"]);
 });
 
 Deno.test("an error of a handler arrives with its code, retryable bit and leader", async () => {
-  await withNode(async (node, client) => {
-    node.rpc.handle("refuse", () => {
-      throw new TrilogError("not_leader", "Cannot write: not the leader", { leader: "h:1" });
-    });
-    const error = await assertRejects(
-      () => client.call(node.address, "refuse", null, SOON),
-      TrilogError,
-    );
-    assertEquals([error.code, error.retryable, error.leader], ["not_leader", true, "h:1"]);
+  await using node = new TestNode();
+  using client = newClient();
+  node.rpc.handle("refuse", () => {
+    throw new TrilogError("not_leader", "Cannot write: not the leader", { leader: "h:1" });
   });
+  const error = await assertRejects(
+    () => client.call(node.address, "refuse", null, SOON),
+    TrilogError,
+  );
+  assertEquals([error.code, error.retryable, error.leader], ["not_leader", true, "h:1"]);
 });
 
 Deno.test("what a handler throws unforeseen is internal, and so is a rejected promise", async () => {
-  await withNode(async (node, client) => {
-    node.rpc.handle("throws", () => {
-      throw new RangeError("oops");
-    });
-    node.rpc.handle("rejects", () => Promise.reject(new RangeError("oops")));
-    assertEquals(
-      await codeOf(client.call(node.address, "throws", null, SOON)),
-      "internal (unknown)",
-    );
-    assertEquals(
-      await codeOf(client.call(node.address, "rejects", null, SOON)),
-      "internal (unknown)",
-    );
-    assertEquals(await client.call(node.address, "echo", 1, SOON), 1);
+  await using node = new TestNode();
+  using client = newClient();
+  node.rpc.handle("throws", () => {
+    throw new RangeError("oops");
   });
+  node.rpc.handle("rejects", () => Promise.reject(new RangeError("oops")));
+  assertEquals(
+    await codeOf(client.call(node.address, "throws", null, SOON)),
+    "internal (unknown)",
+  );
+  assertEquals(
+    await codeOf(client.call(node.address, "rejects", null, SOON)),
+    "internal (unknown)",
+  );
+  assertEquals(await client.call(node.address, "echo", 1, SOON), 1);
 });
 
 Deno.test("a method that does not exist is refused by name", async () => {
-  await withNode(async (node, client) => {
-    const error = await assertRejects(
-      () => client.call(node.address, "nothing", null, SOON),
-      TrilogError,
-    );
-    assertEquals(error.code, "unknown_method");
-    assertStringIncludes(error.message, '"nothing"');
-  });
+  await using node = new TestNode();
+  using client = newClient();
+  const error = await assertRejects(
+    () => client.call(node.address, "nothing", null, SOON),
+    TrilogError,
+  );
+  assertEquals(error.code, "unknown_method");
+  assertStringIncludes(error.message, '"nothing"');
 });
 
 Deno.test("a call without an answer fails at its deadline, and its handler is aborted", async () => {
-  await withNode(async (node, client) => {
-    let aborted: TrilogError | null = null;
-    node.rpc.handle("hang", (_, call) =>
-      new Promise(() => {
-        call.signal.addEventListener("abort", () => aborted = call.signal.reason);
-      }));
-    await client.call(node.address, "echo", "connected", SOON);
-    const code = await codeOf(client.call(node.address, "hang", null, { deadlineMs: 200 }));
-    assertEquals(code, "deadline_exceeded (unknown)");
-    await until(() => aborted !== null, "the handler was notified");
-    await until(() => node.rpc.running === 0, "the call no longer counts");
-  });
+  await using node = new TestNode();
+  using client = newClient();
+  let aborted: TrilogError | null = null;
+  node.rpc.handle("hang", (_, call) =>
+    new Promise(() => {
+      call.signal.addEventListener("abort", () => aborted = call.signal.reason);
+    }));
+  await client.call(node.address, "echo", "connected", SOON);
+  const code = await codeOf(client.call(node.address, "hang", null, { deadlineMs: 200 }));
+  assertEquals(code, "deadline_exceeded (unknown)");
+  await until(() => aborted !== null, "the handler was notified");
+  await until(() => node.rpc.running === 0, "the call no longer counts");
 });
 
 Deno.test("a call that its caller cancels stops on both sides", async () => {
-  await withNode(async (node, client) => {
-    let reason: TrilogError | null = null;
-    node.rpc.handle("hang", (_, call) =>
-      new Promise(() => {
-        call.signal.addEventListener("abort", () => reason = call.signal.reason);
-      }));
-    const controller = new AbortController();
-    const call = client.call(node.address, "hang", null, { ...SOON, signal: controller.signal });
-    await until(() => node.rpc.running === 1, "the call runs");
-    controller.abort();
-    assertEquals(await codeOf(call), "cancelled (unknown)");
-    await until(() => reason !== null, "the handler was notified");
-    assertEquals((reason as TrilogError | null)?.code, "cancelled");
-    assertEquals(node.rpc.running, 0);
-  });
+  await using node = new TestNode();
+  using client = newClient();
+  let reason: TrilogError | null = null;
+  node.rpc.handle("hang", (_, call) =>
+    new Promise(() => {
+      call.signal.addEventListener("abort", () => reason = call.signal.reason);
+    }));
+  const controller = new AbortController();
+  const call = client.call(node.address, "hang", null, { ...SOON, signal: controller.signal });
+  await until(() => node.rpc.running === 1, "the call runs");
+  controller.abort();
+  assertEquals(await codeOf(call), "cancelled (unknown)");
+  await until(() => reason !== null, "the handler was notified");
+  assertEquals((reason as TrilogError | null)?.code, "cancelled");
+  assertEquals(node.rpc.running, 0);
 });
 
 Deno.test("a handler that first did something else sees that its caller has gone meanwhile", async () => {
-  await withNode(async (node, client) => {
-    const first = Promise.withResolvers<void>();
-    const seen = Promise.withResolvers<boolean>();
-    node.rpc.handle("late", async (_, call) => {
-      await first.promise;
-      seen.resolve(call.signal.aborted);
-      return null;
-    });
-    const controller = new AbortController();
-    const call = client.call(node.address, "late", null, { ...SOON, signal: controller.signal });
-    await until(() => node.rpc.running === 1, "the call runs");
-    controller.abort();
-    assertEquals(await codeOf(call), "cancelled (unknown)");
-    await until(() => node.rpc.running === 0, "the server has heard it");
-    first.resolve();
-    assertEquals(await seen.promise, true);
+  await using node = new TestNode();
+  using client = newClient();
+  const first = Promise.withResolvers<void>();
+  const seen = Promise.withResolvers<boolean>();
+  node.rpc.handle("late", async (_, call) => {
+    await first.promise;
+    seen.resolve(call.signal.aborted);
+    return null;
   });
+  const controller = new AbortController();
+  const call = client.call(node.address, "late", null, { ...SOON, signal: controller.signal });
+  await until(() => node.rpc.running === 1, "the call runs");
+  controller.abort();
+  assertEquals(await codeOf(call), "cancelled (unknown)");
+  await until(() => node.rpc.running === 0, "the server has heard it");
+  first.resolve();
+  assertEquals(await seen.promise, true);
 });
 
 Deno.test("a handler reads the time that is left and the caller's principal", async () => {
-  await withNode(async (node, client) => {
-    node.rpc.handle("who", (_, call) => {
-      const inTime = call.deadlineMs > 0 && call.deadlineMs <= 5_000;
-      return [inTime, call.caller.name, call.caller.role, call.method];
-    });
-    assertEquals(
-      await client.call(node.address, "who", null, SOON),
-      [true, "tester", "client", "who"],
-    );
+  await using node = new TestNode();
+  using client = newClient();
+  node.rpc.handle("who", (_, call) => {
+    const inTime = call.deadlineMs > 0 && call.deadlineMs <= 5_000;
+    return [inTime, call.caller.name, call.caller.role, call.method];
   });
+  assertEquals(
+    await client.call(node.address, "who", null, SOON),
+    [true, "tester", "client", "who"],
+  );
 });
 
 Deno.test("a server that is not there makes a call unavailable, which is certain", async () => {
   const node = new TestNode();
   const { address } = node;
   await node.close();
-  const client = newClient();
+  using client = newClient();
   assertEquals(await codeOf(client.call(address, "echo", 1, SOON)), "unavailable");
   assertEquals(await codeOf(client.call(address, "echo", 1, SOON)), "unavailable");
-  client.close();
 });
 
 Deno.test("a call under way when its server dies has an unknown outcome", async () => {
   const node = new TestNode();
-  const client = newClient();
+  using client = newClient();
   node.rpc.handle("hang", () => new Promise(() => {}));
   const call = client.call(node.address, "hang", null, SOON);
   await until(() => node.rpc.running === 1, "the call runs");
@@ -208,34 +192,28 @@ Deno.test("a call under way when its server dies has an unknown outcome", async 
     codeOf(call).then((code) => assertEquals(code, "connection_closed (unknown)")),
     node.close(),
   ]);
-  client.close();
 });
 
 Deno.test("calls reach a server that returned on the same address", async () => {
   const first = new TestNode();
-  const client = newClient();
+  using client = newClient();
   assertEquals(await client.call(first.address, "echo", 1, SOON), 1);
   await first.close();
-  const second = new TestNode({ listen: first.address });
+  await using second = new TestNode({ listen: first.address });
   let answer: Packable = null;
   const ask = () => client.call(second.address, "echo", 2, SOON).then((got) => answer = got);
   for (let tries = 0; tries < 200 && answer === null; tries += 1) {
     await ask().catch(() => new Promise((resolve) => setTimeout(resolve, 10)));
   }
   assertEquals(answer, 2);
-  client.close();
-  await second.close();
 });
 
 Deno.test("the caller gets an error for a wrong token or cluster", async () => {
-  const node = new TestNode({ token: "secret" });
-  const wrong = newClient({ policy: clientPolicy("tester", tokenCredential("guess")) });
+  await using node = new TestNode({ token: "secret" });
+  using wrong = newClient({ policy: clientPolicy("tester", tokenCredential("guess")) });
   assertEquals(await codeOf(wrong.call(node.address, "echo", 1, SOON)), "unauthorized");
-  const right = newClient({ policy: clientPolicy("tester", tokenCredential("secret")) });
+  using right = newClient({ policy: clientPolicy("tester", tokenCredential("secret")) });
   assertEquals(await right.call(node.address, "echo", 1, SOON), 1);
-  wrong.close();
-  right.close();
-  await node.close();
 });
 
 Deno.test("attack: an open connection outlives the user and the password", async () => {
@@ -248,7 +226,7 @@ Deno.test("attack: an open connection outlives the user and the password", async
     },
     find: (name: string) => known.get(name) ?? null,
   };
-  const node = new TestNode({ users });
+  await using node = new TestNode({ users });
   const client = newClient({ policy: clientPolicy("tester", userCredential("ann", "old")) });
   const call = () => client.call(node.address, "echo", 1, SOON);
   assertEquals(await call(), 1);
@@ -260,13 +238,11 @@ Deno.test("attack: an open connection outlives the user and the password", async
   client.close();
 
   known.clear();
-  const stranger = newClient();
+  using stranger = newClient();
   assertEquals(await stranger.call(node.address, "echo", 1, SOON), 1);
   known.set("ann", verifiersOf("new", newSalt));
   await assertRejects(() => stranger.call(node.address, "echo", 1, SOON), TrilogError);
   assertEquals(await codeOf(stranger.call(node.address, "echo", 1, SOON)), "unauthorized");
-  stranger.close();
-  await node.close();
 });
 
 Deno.test("a user logs in with the file by which an older release set the password", async () => {
@@ -280,51 +256,45 @@ Deno.test("a user logs in with the file by which an older release set the passwo
     }),
   );
   const users = { ready: true, required: true, find: (name: string) => stored.get(name) ?? null };
-  const node = new TestNode({ users });
+  await using node = new TestNode({ users });
   for (const name of stored.keys()) {
-    const client = newClient({
+    using client = newClient({
       policy: clientPolicy("tester", userCredential(name, "geheimwort ")),
     });
     assertEquals(await client.call(node.address, "echo", 1, SOON), 1, name);
-    client.close();
   }
-  const wrong = newClient({
+  using wrong = newClient({
     policy: clientPolicy("tester", userCredential(stored.keys().next().value!, "geheim ")),
   });
   assertEquals(await codeOf(wrong.call(node.address, "echo", 1, SOON)), "unauthorized");
-  wrong.close();
-  await node.close();
 });
 
 Deno.test("attack: a secret of 5,000 bytes is an uncaught exception", async () => {
-  const node = new TestNode({ token: "secret" });
+  await using node = new TestNode({ token: "secret" });
   const long = "x".repeat(5_000);
-  const byName = newClient({ policy: clientPolicy("tester", userCredential(long, "password")) });
+  using byName = newClient({ policy: clientPolicy("tester", userCredential(long, "password")) });
   assertEquals(await codeOf(byName.call(node.address, "echo", 1, SOON)), "frame_too_large");
-  const byToken = newClient({ policy: clientPolicy("tester", tokenCredential(long)) });
+  using byToken = newClient({ policy: clientPolicy("tester", tokenCredential(long)) });
   assertEquals(await codeOf(byToken.call(node.address, "echo", 1, SOON)), "unauthorized");
-  byName.close();
-  byToken.close();
-  await node.close();
 });
 
 Deno.test("a request above the client's frame limit is refused before it leaves", async () => {
-  await withNode(async (node, client) => {
-    const large = new Uint8Array(limits.clientFrameBytes);
-    assertEquals(await codeOf(client.call(node.address, "echo", large, SOON)), "frame_too_large");
-    const fits = new Uint8Array(limits.clientFrameBytes - 64);
-    const answer = await client.call(node.address, "echo", fits, SOON);
-    assertEquals((answer as Uint8Array).length, fits.length);
-  });
+  await using node = new TestNode();
+  using client = newClient();
+  const large = new Uint8Array(limits.clientFrameBytes);
+  assertEquals(await codeOf(client.call(node.address, "echo", large, SOON)), "frame_too_large");
+  const fits = new Uint8Array(limits.clientFrameBytes - 64);
+  const answer = await client.call(node.address, "echo", fits, SOON);
+  assertEquals((answer as Uint8Array).length, fits.length);
 });
 
 Deno.test("an answer above the limit becomes an error, and the connection stays", async () => {
-  await withNode(async (node, client) => {
-    node.rpc.handle("huge", () => new Uint8Array(limits.peerFrameBytes));
-    assertEquals(await codeOf(client.call(node.address, "huge", 1, SOON)), "frame_too_large");
-    assertEquals(await client.call(node.address, "echo", 1, SOON), 1);
-    assertEquals(node.counters.connections, 1);
-  });
+  await using node = new TestNode();
+  using client = newClient();
+  node.rpc.handle("huge", () => new Uint8Array(limits.peerFrameBytes));
+  assertEquals(await codeOf(client.call(node.address, "huge", 1, SOON)), "frame_too_large");
+  assertEquals(await client.call(node.address, "echo", 1, SOON), 1);
+  assertEquals(node.counters.connections, 1);
 });
 
 Deno.test("a closing server lets running calls end within its grace", async () => {
@@ -343,7 +313,7 @@ Deno.test("a closing server lets running calls end within its grace", async () =
 });
 
 Deno.test("two listeners cannot have the same address", async () => {
-  const node = new TestNode();
+  await using node = new TestNode();
   const error = await assertRejects(async () => {
     await Promise.resolve();
     new TestNode({ listen: node.address });
@@ -351,7 +321,6 @@ Deno.test("two listeners cannot have the same address", async () => {
   assertEquals(error.code, "address_in_use");
   assertEquals(error.message, `Cannot listen on ${node.address}: the address is in use`);
   assertEquals(node.address === LOOPBACK, false);
-  await node.close();
 });
 
 Deno.test("a connection that fell silent is given up when a call waited in vain", async () => {
@@ -382,47 +351,47 @@ Deno.test("a connection that fell silent is given up when a call waited in vain"
 });
 
 Deno.test("calls beyond what may be queued for a connection are refused", async () => {
-  await withNode(async (node, client) => {
-    const large = new Uint8Array(1024 * 1024);
-    const calls = Array.from(
-      { length: 40 },
-      () =>
-        client.call(node.address, "echo", large, { deadlineMs: 60_000 })
-          .then(() => "done", (error) => error.code),
-    );
-    const outcomes = await Promise.all(calls);
-    assertEquals([...new Set(outcomes)].sort(), ["done", "overloaded"]);
-    assertEquals(outcomes.filter((outcome) => outcome === "done").length, 31);
-  });
+  await using node = new TestNode();
+  using client = newClient();
+  const large = new Uint8Array(1024 * 1024);
+  const calls = Array.from(
+    { length: 40 },
+    () =>
+      client.call(node.address, "echo", large, { deadlineMs: 60_000 })
+        .then(() => "done", (error) => error.code),
+  );
+  const outcomes = await Promise.all(calls);
+  assertEquals([...new Set(outcomes)].sort(), ["done", "overloaded"]);
+  assertEquals(outcomes.filter((outcome) => outcome === "done").length, 31);
 });
 
 Deno.test("a call that is still queued when its client closes may yet be done, and says so", async () => {
-  await withNode(async (node, client) => {
-    await client.call(node.address, "echo", 1, SOON);
-    const call = codeOf(client.call(node.address, "echo", 2, SOON));
-    client.forget(node.address);
-    assertEquals(await call, "connection_closed (unknown)");
-    await until(
-      () => node.counters.framesIn === 5,
-      "the server got hello, proof, two calls and farewell",
-    );
-  });
+  await using node = new TestNode();
+  using client = newClient();
+  await client.call(node.address, "echo", 1, SOON);
+  const call = codeOf(client.call(node.address, "echo", 2, SOON));
+  client.forget(node.address);
+  assertEquals(await call, "connection_closed (unknown)");
+  await until(
+    () => node.counters.framesIn === 5,
+    "the server got hello, proof, two calls and farewell",
+  );
 });
 
 Deno.test("a call to a client that was closed is not to be repeated", async () => {
-  await withNode(async (node, client) => {
-    await client.call(node.address, "echo", 1, SOON);
-    client.close();
-    const error = await assertRejects(
-      () => client.call(node.address, "echo", 2, SOON),
-      TrilogError,
-    );
-    assertEquals([error.code, error.retryable], ["unavailable", false]);
-  });
+  await using node = new TestNode();
+  using client = newClient();
+  await client.call(node.address, "echo", 1, SOON);
+  client.close();
+  const error = await assertRejects(
+    () => client.call(node.address, "echo", 2, SOON),
+    TrilogError,
+  );
+  assertEquals([error.code, error.retryable], ["unavailable", false]);
 });
 
 Deno.test("a client that did not run past a deadline reads the answer that waits before it gives up", async () => {
-  const node = new TestNode();
+  await using node = new TestNode();
   const clock = new ShiftedClock();
   const { promise, resolve } = Promise.withResolvers<Packable>();
   // The process does not run when the deadline comes; meanwhile the server answers.
@@ -440,12 +409,7 @@ Deno.test("a client that did not run past a deadline reads the answer that waits
         run();
       }),
   };
-  const client = newClient({ clock: sleepy });
-  try {
-    node.rpc.handle("slow", () => promise);
-    assertEquals(await client.call(node.address, "slow", null, { deadlineMs: 300 }), "answer");
-  } finally {
-    client.close();
-    await node.close();
-  }
+  using client = newClient({ clock: sleepy });
+  node.rpc.handle("slow", () => promise);
+  assertEquals(await client.call(node.address, "slow", null, { deadlineMs: 300 }), "answer");
 });

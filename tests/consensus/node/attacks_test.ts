@@ -18,100 +18,96 @@ import { Nodes } from "./nodes.ts";
 const TOKEN = "the secret of this cluster";
 
 Deno.test("attack: a process at a dead node's port ends the other nodes", async () => {
-  await Nodes.with(3, async (nodes) => {
-    await nodes.found();
-    await nodes.kill("k3");
-    const [hostname, port] = nodes.peers[2].address.split(":");
-    const listener = Deno.listen({ hostname, port: Number(port) });
-    const refusal = errorToWire(new TrilogError("superseded", "Cannot admit you"));
-    const forged = [
-      encodeFrames(["trilog", 4, refusal, "", null, 0]),
-      encodeFrames(["trilog", 4, null, "nonce", new Uint8Array(0), 0], [pack([refusal]), null]),
-      encodeFrames(["trilog", 2, refusal, null, null, "", 0]),
-    ];
-    let heard = "";
-    for (let round = 0; round < 12; round += 1) {
-      const socket = await listener.accept();
-      const buffer = new Uint8Array(4_096);
-      heard += hexOf(buffer.subarray(0, await socket.read(buffer) ?? 0));
-      await socket.write(forged[round % forged.length]).catch(() => {});
-      await sleep(systemClock, 5);
-      socket.close();
-    }
-    listener.close();
-    assertEquals(heard.includes(hexOf(utf8(TOKEN))), false, "the token is not sent");
-    await nodes.put("k1", "b");
-    await nodes.put("k2", "c");
-    nodes.start("k3");
-    await nodes.put("k3", "d");
-    assertEquals(nodes.fatals, []);
-  }, TOKEN);
+  await using nodes = new Nodes(3, TOKEN);
+  await nodes.found();
+  await nodes.kill("k3");
+  const [hostname, port] = nodes.peers[2].address.split(":");
+  const listener = Deno.listen({ hostname, port: Number(port) });
+  const refusal = errorToWire(new TrilogError("superseded", "Cannot admit you"));
+  const forged = [
+    encodeFrames(["trilog", 4, refusal, "", null, 0]),
+    encodeFrames(["trilog", 4, null, "nonce", new Uint8Array(0), 0], [pack([refusal]), null]),
+    encodeFrames(["trilog", 2, refusal, null, null, "", 0]),
+  ];
+  let heard = "";
+  for (let round = 0; round < 12; round += 1) {
+    const socket = await listener.accept();
+    const buffer = new Uint8Array(4_096);
+    heard += hexOf(buffer.subarray(0, await socket.read(buffer) ?? 0));
+    await socket.write(forged[round % forged.length]).catch(() => {});
+    await sleep(systemClock, 5);
+    socket.close();
+  }
+  listener.close();
+  assertEquals(heard.includes(hexOf(utf8(TOKEN))), false, "the token is not sent");
+  await nodes.put("k1", "b");
+  await nodes.put("k2", "c");
+  nodes.start("k3");
+  await nodes.put("k3", "d");
+  assertEquals(nodes.fatals, []);
 });
 
 Deno.test("attack: another process takes a node's identity with a later start", async () => {
-  await Nodes.with(3, async (nodes) => {
-    await nodes.found();
-    const { directory } = nodes.running.get("k3")!.process;
-    const identity = {
-      clusterId: directory.cluster,
-      replicaId: directory.replicaId,
-      startCounter: Number.MAX_SAFE_INTEGER,
-    };
-    for (const { address } of nodes.peers.slice(0, 2)) {
-      const error = await assertRejects(() => RawSocket.asPeer(address, identity), TrilogError);
-      assertEquals(error.code, "unauthorized");
-      // Not even a server of the cluster may say so by mistake.
-      const mistaken = () => RawSocket.asPeer(address, identity, TOKEN);
-      assertEquals((await assertRejects(mistaken, TrilogError)).code, "bad_handshake");
-    }
-    await nodes.kill("k3");
-    nodes.start("k3");
-    await nodes.put("k3", "b");
-    assertEquals(nodes.fatals, []);
-  }, TOKEN);
+  await using nodes = new Nodes(3, TOKEN);
+  await nodes.found();
+  const { directory } = nodes.running.get("k3")!.process;
+  const identity = {
+    clusterId: directory.cluster,
+    replicaId: directory.replicaId,
+    startCounter: Number.MAX_SAFE_INTEGER,
+  };
+  for (const { address } of nodes.peers.slice(0, 2)) {
+    const error = await assertRejects(() => RawSocket.asPeer(address, identity), TrilogError);
+    assertEquals(error.code, "unauthorized");
+    // Not even a server of the cluster may say so by mistake.
+    const mistaken = () => RawSocket.asPeer(address, identity, TOKEN);
+    assertEquals((await assertRejects(mistaken, TrilogError)).code, "bad_handshake");
+  }
+  await nodes.kill("k3");
+  nodes.start("k3");
+  await nodes.put("k3", "b");
+  assertEquals(nodes.fatals, []);
 });
 
 Deno.test("attack: a client calls a method of the nodes and spoils their sessions", async () => {
-  await Nodes.with(1, async (nodes) => {
-    const node = nodes.start("k1");
-    await nodes.put("k1", "a");
-    const client = newClient();
-    const call = (method: string) => client.call(node.address, method, null, { deadlineMs: 5_000 });
-    for (const method of [PROPOSE_METHOD, "node.hello", "node.prepare", "node.join"]) {
-      const error = await assertRejects(() => call(method), TrilogError);
-      assertEquals([error.code, error.message], [
-        "unauthorized",
-        `Cannot call "${method}": it is for servers of the cluster only`,
-      ]);
-    }
-    await call("group.status");
-    client.close();
-  }, TOKEN);
+  await using nodes = new Nodes(1, TOKEN);
+  const node = nodes.start("k1");
+  await nodes.put("k1", "a");
+  const client = newClient();
+  const call = (method: string) => client.call(node.address, method, null, { deadlineMs: 5_000 });
+  for (const method of [PROPOSE_METHOD, "node.hello", "node.prepare", "node.join"]) {
+    const error = await assertRejects(() => call(method), TrilogError);
+    assertEquals([error.code, error.message], [
+      "unauthorized",
+      `Cannot call "${method}": it is for servers of the cluster only`,
+    ]);
+  }
+  await call("group.status");
+  client.close();
 });
 
 Deno.test("attack: a client with the clients' token calls what nodes have for each other", async () => {
-  await Nodes.with(1, async (nodes) => {
-    const { process, address } = nodes.start("k1");
-    await nodes.put("k1", "a");
-    const served = (reach: "peers" | "clients") =>
-      [...process.rpc["methods"]].filter(([, method]) => method.reach === reach)
-        .map(([name]) => name).sort();
-    // Clients of a bank or a store may do all of this; those of managers see the status only.
-    assertEquals(served("clients"), [
-      "group.commands",
-      "group.level",
-      "group.queries",
-      "group.status",
-      "node.member",
-    ]);
-    const forPeers = ["group.propose", "node.hello", "node.join", "node.prepare"];
-    assertEquals(served("peers"), forPeers);
-    const credential = tokenCredential(clientToken(TOKEN));
-    const client = newClient({ policy: clientPolicy("tester", credential) });
-    for (const name of forPeers) {
-      const call = () => client.call(address, name, null, { deadlineMs: 5_000 });
-      assertEquals((await assertRejects(call, TrilogError)).code, "unauthorized", name);
-    }
-    client.close();
-  }, TOKEN);
+  await using nodes = new Nodes(1, TOKEN);
+  const { process, address } = nodes.start("k1");
+  await nodes.put("k1", "a");
+  const served = (reach: "peers" | "clients") =>
+    [...process.rpc["methods"]].filter(([, method]) => method.reach === reach)
+      .map(([name]) => name).sort();
+  // Clients of a bank or a store may do all of this; those of managers see the status only.
+  assertEquals(served("clients"), [
+    "group.commands",
+    "group.level",
+    "group.queries",
+    "group.status",
+    "node.member",
+  ]);
+  const forPeers = ["group.propose", "node.hello", "node.join", "node.prepare"];
+  assertEquals(served("peers"), forPeers);
+  const credential = tokenCredential(clientToken(TOKEN));
+  const client = newClient({ policy: clientPolicy("tester", credential) });
+  for (const name of forPeers) {
+    const call = () => client.call(address, name, null, { deadlineMs: 5_000 });
+    assertEquals((await assertRejects(call, TrilogError)).code, "unauthorized", name);
+  }
+  client.close();
 });

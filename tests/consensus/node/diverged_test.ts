@@ -4,18 +4,17 @@ import { assert, assertEquals } from "@std/assert";
 import { Nodes } from "./nodes.ts";
 
 Deno.test("a node whose state has diverged says what to do, and a start is enough", async () => {
-  await Nodes.with(3, async (nodes) => {
-    await nodes.found();
-    nodes.running.get("k3")!.machine.checksum = () => 1;
-    await nodes.put("k1", "b");
-    await nodes.until("k3 ends", () => nodes.fatals.length > 0);
-    const [reason] = nodes.fatals;
-    assert(reason.startsWith("k3:") && reason.includes("diverged"), reason);
-    assert(reason.includes("which agree. Start it again"), reason);
-    await nodes.kill("k3");
-    nodes.start("k3");
-    await nodes.put("k3", "c");
-    await nodes.until("k3 has all", () => nodes.applied("k3") === 3);
-    assertEquals(nodes.fatals.length, 1);
-  });
+  await using nodes = new Nodes(3);
+  await nodes.found();
+  nodes.running.get("k3")!.machine.checksum = () => 1;
+  await nodes.put("k1", "b");
+  await nodes.until("k3 ends", () => nodes.fatals.length > 0);
+  const [reason] = nodes.fatals;
+  assert(reason.startsWith("k3:") && reason.includes("diverged"), reason);
+  assert(reason.includes("which agree. Start it again"), reason);
+  await nodes.kill("k3");
+  nodes.start("k3");
+  await nodes.put("k3", "c");
+  await nodes.until("k3 has all", () => nodes.applied("k3") === 3);
+  assertEquals(nodes.fatals.length, 1);
 });

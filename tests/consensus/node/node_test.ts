@@ -14,145 +14,137 @@ import { freePort } from "../../e2e/ports.ts";
 import { Nodes } from "./nodes.ts";
 
 Deno.test("a node whose groups are gone returns blank under a new identity, and is rebuilt", async () => {
-  await Nodes.with(3, async (nodes) => {
-    await nodes.found();
-    await nodes.put("k2", "b");
-    const { replicaId } = readIdentity(nodes.disk("k3"))!;
-    await nodes.kill("k3");
-    Deno.removeSync(join(nodes.directory("k3"), GROUPS_DIRECTORY), { recursive: true });
-    const [fault] = verifyDirectory(nodes.disk("k3"));
-    assert(fault.problem.includes("names group register"), fault.problem);
-    nodes.start("k3");
-    assertEquals([nodes.role("k3"), nodes.running.get("k3")!.replica], ["blank", null]);
-    assert(readIdentity(nodes.disk("k3"))!.replicaId !== replicaId);
-    await nodes.until("k3 is a voter again", () => {
-      const members = nodes.running.get("k3")!.status().members;
-      return members.length === 3 && members.every(({ role }) => role === "voter");
-    });
-    await nodes.until("k3 has everything", () => nodes.applied("k3") === 2);
+  await using nodes = new Nodes(3);
+  await nodes.found();
+  await nodes.put("k2", "b");
+  const { replicaId } = readIdentity(nodes.disk("k3"))!;
+  await nodes.kill("k3");
+  Deno.removeSync(join(nodes.directory("k3"), GROUPS_DIRECTORY), { recursive: true });
+  const [fault] = verifyDirectory(nodes.disk("k3"));
+  assert(fault.problem.includes("names group register"), fault.problem);
+  nodes.start("k3");
+  assertEquals([nodes.role("k3"), nodes.running.get("k3")!.replica], ["blank", null]);
+  assert(readIdentity(nodes.disk("k3"))!.replicaId !== replicaId);
+  await nodes.until("k3 is a voter again", () => {
+    const members = nodes.running.get("k3")!.status().members;
+    return members.length === 3 && members.every(({ role }) => role === "voter");
   });
+  await nodes.until("k3 has everything", () => nodes.applied("k3") === 2);
 });
 
 Deno.test("nodes that have all set their groups aside found no empty cluster", async () => {
-  await Nodes.with(3, async (nodes) => {
-    const names = nodes.peers.map(({ name }) => name);
-    await nodes.found();
-    for (const name of names) await nodes.kill(name);
-    for (const name of names) {
-      Deno.removeSync(join(nodes.directory(name), GROUPS_DIRECTORY), { recursive: true });
-    }
-    for (const name of names) nodes.start(name);
-    const { bootstrap } = nodes.running.get("k1")! as unknown as { bootstrap: Bootstrap };
-    await nodes.until("it says why", () => bootstrap.waitingFor.includes("set-aside-00000001"));
-    assertEquals(names.map((name) => nodes.role(name)), ["blank", "blank", "blank"]);
-  });
+  await using nodes = new Nodes(3);
+  const names = nodes.peers.map(({ name }) => name);
+  await nodes.found();
+  for (const name of names) await nodes.kill(name);
+  for (const name of names) {
+    Deno.removeSync(join(nodes.directory(name), GROUPS_DIRECTORY), { recursive: true });
+  }
+  for (const name of names) nodes.start(name);
+  const { bootstrap } = nodes.running.get("k1")! as unknown as { bootstrap: Bootstrap };
+  await nodes.until("it says why", () => bootstrap.waitingFor.includes("set-aside-00000001"));
+  assertEquals(names.map((name) => nodes.role(name)), ["blank", "blank", "blank"]);
 });
 
 Deno.test("a node that is alone and whose group is gone refuses to start, and changes nothing", async () => {
-  await Nodes.with(1, async (nodes) => {
-    nodes.start("k1");
-    await nodes.put("k1", "a");
-    await nodes.kill("k1");
-    const groups = join(nodes.directory("k1"), GROUPS_DIRECTORY);
-    Deno.renameSync(groups, `${groups}-away`);
-    const { replicaId } = readIdentity(nodes.disk("k1"))!;
-    const error = assertThrows(() => nodes.start("k1"), TrilogError, "the directory is missing");
-    assertEquals(error.code, "corrupt");
-    assertEquals(readIdentity(nodes.disk("k1"))!.replicaId, replicaId);
-    Deno.renameSync(`${groups}-away`, groups);
-    nodes.start("k1");
-    await nodes.until("k1 has its entries", () => nodes.applied("k1") === 1);
-  });
+  await using nodes = new Nodes(1);
+  nodes.start("k1");
+  await nodes.put("k1", "a");
+  await nodes.kill("k1");
+  const groups = join(nodes.directory("k1"), GROUPS_DIRECTORY);
+  Deno.renameSync(groups, `${groups}-away`);
+  const { replicaId } = readIdentity(nodes.disk("k1"))!;
+  const error = assertThrows(() => nodes.start("k1"), TrilogError, "the directory is missing");
+  assertEquals(error.code, "corrupt");
+  assertEquals(readIdentity(nodes.disk("k1"))!.replicaId, replicaId);
+  Deno.renameSync(`${groups}-away`, groups);
+  nodes.start("k1");
+  await nodes.until("k1 has its entries", () => nodes.applied("k1") === 1);
 });
 
 Deno.test("a node whose rotted log cannot be set aside ends all the same", async () => {
-  await Nodes.with(3, async (nodes) => {
-    const disk = nodes.disk("k1");
-    nodes.disk = () => disk;
-    const { process: { options, directory } } = nodes.start("k1");
-    disk.makeDirectory = (path) => {
-      throw new TrilogError("disk_full", `Cannot create ${path}: no space is left`);
-    };
-    options.onFatal(new TrilogError("corrupt", "Cannot read entry 7: it has rotted"));
-    await nodes.until("it has ended", () => nodes.fatals.length === 1);
-    assert(nodes.fatals[0].includes("Cannot read entry 7"), nodes.fatals[0]);
-    // The node has closed it; a process that ends does not do so again.
-    directory.close = () => {};
-  });
+  await using nodes = new Nodes(3);
+  const disk = nodes.disk("k1");
+  nodes.disk = () => disk;
+  const { process: { options, directory } } = nodes.start("k1");
+  disk.makeDirectory = (path) => {
+    throw new TrilogError("disk_full", `Cannot create ${path}: no space is left`);
+  };
+  options.onFatal(new TrilogError("corrupt", "Cannot read entry 7: it has rotted"));
+  await nodes.until("it has ended", () => nodes.fatals.length === 1);
+  assert(nodes.fatals[0].includes("Cannot read entry 7"), nodes.fatals[0]);
+  // The node has closed it; a process that ends does not do so again.
+  directory.close = () => {};
 });
 
 Deno.test("the only voter keeps its rotted log, although --peers names other nodes", async () => {
-  await Nodes.with(3, async (nodes) => {
-    await nodes.found();
-    const leader = nodes.running.get(await nodes.leader())!;
-    const replica = leader.replica!;
-    const { name, replicaId } = leader.status();
-    const voters = [replicaId];
-    await replica.changeMembers({ voters, learners: [], nodes: replica.raft.membership.nodes });
-    await nodes.until("it is alone", () => replica.status().membership.outgoing.length === 0);
-    leader.process.options.onFatal(
-      new TrilogError("corrupt", "Cannot read entry 7: it has rotted"),
-    );
-    await nodes.until(
-      "it has ended",
-      () => nodes.fatals.some((fatal) => fatal.includes("entry 7")),
-    );
-    assertEquals(readIdentity(nodes.disk(name))!.replicaId, replicaId);
-  });
+  await using nodes = new Nodes(3);
+  await nodes.found();
+  const leader = nodes.running.get(await nodes.leader())!;
+  const replica = leader.replica!;
+  const { name, replicaId } = leader.status();
+  const voters = [replicaId];
+  await replica.changeMembers({ voters, learners: [], nodes: replica.raft.membership.nodes });
+  await nodes.until("it is alone", () => replica.status().membership.outgoing.length === 0);
+  leader.process.options.onFatal(
+    new TrilogError("corrupt", "Cannot read entry 7: it has rotted"),
+  );
+  await nodes.until(
+    "it has ended",
+    () => nodes.fatals.some((fatal) => fatal.includes("entry 7")),
+  );
+  assertEquals(readIdentity(nodes.disk(name))!.replicaId, replicaId);
 });
 
 Deno.test("a node that is given another node's groups sets them aside", async () => {
-  await Nodes.with(3, async (nodes) => {
-    await nodes.found();
-    await nodes.kill("k2");
-    await nodes.kill("k3");
-    const groups = (name: string) => join(nodes.directory(name), GROUPS_DIRECTORY);
-    Deno.removeSync(groups("k3"), { recursive: true });
-    Deno.renameSync(groups("k2"), groups("k3"));
-    const [fault] = verifyDirectory(nodes.disk("k3"));
-    assert(fault.problem.includes("belongs to replica"), fault.problem);
-    nodes.start("k3");
-    assertEquals(nodes.role("k3"), "blank");
-  });
+  await using nodes = new Nodes(3);
+  await nodes.found();
+  await nodes.kill("k2");
+  await nodes.kill("k3");
+  const groups = (name: string) => join(nodes.directory(name), GROUPS_DIRECTORY);
+  Deno.removeSync(groups("k3"), { recursive: true });
+  Deno.renameSync(groups("k2"), groups("k3"));
+  const [fault] = verifyDirectory(nodes.disk("k3"));
+  assert(fault.problem.includes("belongs to replica"), fault.problem);
+  nodes.start("k3");
+  assertEquals(nodes.role("k3"), "blank");
 });
 
 Deno.test("a member that returns at another address while there is no leader helps to elect one", async () => {
-  await Nodes.with(3, async (nodes) => {
-    const names = nodes.peers.map(({ name }) => name);
-    await nodes.found();
-    const leader = await nodes.leader();
-    const [present, moved] = names.filter((name) => name !== leader);
-    // What only one follower has keeps the other from being elected: the first must reach it.
-    await nodes.kill(moved);
-    await nodes.put(leader, "b");
-    await nodes.until("a follower has both", () => nodes.applied(present) === 2);
-    await nodes.kill(leader);
-    nodes.start(moved, `127.0.0.1:${freePort()}`);
-    await nodes.until("that follower leads", () => nodes.role(present) === "leader");
-    const { address } = nodes.running.get(moved)!;
-    const members = () => nodes.running.get(present)!.status().members;
-    await nodes.until("the new address is recorded", () => {
-      return members().find(({ name }) => name === moved)?.address === address;
-    });
+  await using nodes = new Nodes(3);
+  const names = nodes.peers.map(({ name }) => name);
+  await nodes.found();
+  const leader = await nodes.leader();
+  const [present, moved] = names.filter((name) => name !== leader);
+  // What only one follower has keeps the other from being elected: the first must reach it.
+  await nodes.kill(moved);
+  await nodes.put(leader, "b");
+  await nodes.until("a follower has both", () => nodes.applied(present) === 2);
+  await nodes.kill(leader);
+  nodes.start(moved, `127.0.0.1:${freePort()}`);
+  await nodes.until("that follower leads", () => nodes.role(present) === "leader");
+  const { address } = nodes.running.get(moved)!;
+  const members = () => nodes.running.get(present)!.status().members;
+  await nodes.until("the new address is recorded", () => {
+    return members().find(({ name }) => name === moved)?.address === address;
   });
 });
 
 Deno.test("a member that waits for a leader keeps its connection to a peer that has two addresses", async () => {
-  await Nodes.with(5, async (nodes) => {
-    await nodes.found();
-    for (const name of ["k2", "k3", "k4", "k5"]) await nodes.kill(name);
-    let dials = 0;
-    const connect = (address: string, signal?: AbortSignal) => {
-      if (address.endsWith(nodes.peers[0].address.split(":")[1])) dials += 1;
-      return tcpSockets.connect(address, signal);
-    };
-    const listen = `127.0.0.1:${freePort()}`;
-    const peers = nodes.peers.map(({ name, address }) => {
-      return { name, address: name === "k2" ? listen : address.replace("127.0.0.1", "localhost") };
-    });
-    nodes.start("k2", listen, { peers, sockets: { ...tcpSockets, connect } });
-    await sleep(systemClock, 2_500);
-    // One for messages, and one for calls to each address; more where the machine is slow.
-    assert(dials < 8, `${dials} dials`);
+  await using nodes = new Nodes(5);
+  await nodes.found();
+  for (const name of ["k2", "k3", "k4", "k5"]) await nodes.kill(name);
+  let dials = 0;
+  const connect = (address: string, signal?: AbortSignal) => {
+    if (address.endsWith(nodes.peers[0].address.split(":")[1])) dials += 1;
+    return tcpSockets.connect(address, signal);
+  };
+  const listen = `127.0.0.1:${freePort()}`;
+  const peers = nodes.peers.map(({ name, address }) => {
+    return { name, address: name === "k2" ? listen : address.replace("127.0.0.1", "localhost") };
   });
+  nodes.start("k2", listen, { peers, sockets: { ...tcpSockets, connect } });
+  await sleep(systemClock, 2_500);
+  // One for messages, and one for calls to each address; more where the machine is slow.
+  assert(dials < 8, `${dials} dials`);
 });

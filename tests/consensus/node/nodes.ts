@@ -3,19 +3,15 @@
 import { assert } from "@std/assert";
 import { join } from "@std/path";
 import { sleep } from "../../../lib/base/clock.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import { Prng } from "../../../lib/base/prng.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
-import { randomIdentity } from "../../../lib/base/system_random.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import type { NodeInfo } from "../../../lib/consensus/raft/types.ts";
 import { Node, type NodeOptions } from "../../../lib/consensus/node/node.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { freePort, isFree } from "../../e2e/ports.ts";
+import { PATIENCE_MS, serverOptions } from "../../real_time.ts";
+import { temporaryDirectory } from "../../surroundings.ts";
 import { Register } from "../multiraft/cluster.ts";
-
-/** Time for anything that a test waits for. */
-export const PATIENCE_MS = 60_000;
 
 /** Nodes of one cluster in this process. */
 export class Nodes {
@@ -23,26 +19,16 @@ export class Nodes {
   readonly running = new Map<string, Node>();
   /** Why nodes asked to end, in order. */
   readonly fatals: string[] = [];
-  private readonly root = Deno.makeTempDirSync();
+  private readonly root = temporaryDirectory();
 
-  private constructor(count: number, private readonly token: string) {
+  constructor(count: number, private readonly token = "") {
     this.peers = Array.from({ length: count }, (_, at) => {
       return { name: `k${at + 1}`, address: `127.0.0.1:${freePort()}` };
     });
   }
 
-  static async with(
-    count: number,
-    test: (nodes: Nodes) => Promise<void>,
-    token = "",
-  ): Promise<void> {
-    const nodes = new Nodes(count, token);
-    try {
-      await test(nodes);
-    } finally {
-      for (const node of nodes.running.values()) await node.process.stop();
-      Deno.removeSync(nodes.root, { recursive: true });
-    }
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const node of this.running.values()) await node.process.stop();
   }
 
   /** `listen`: at another address than the first one, which the others do not hear of. */
@@ -53,17 +39,12 @@ export class Nodes {
   ): Node {
     const peers = this.peers.map((peer) => peer.name === name ? { name, address: listen } : peer);
     const node = Node.start({
-      name,
+      ...serverOptions(name),
       listen,
       token: this.token,
       openToClients: true,
       disk: this.disk(name),
-      clock: systemClock,
-      random: new Prng(name.charCodeAt(1)),
-      logger: silentLogger,
-      heartbeatMs: 40,
-      electionTimeoutMs: 200,
-      newIdentity: randomIdentity,
+
       onFatal: (error) => this.fatals.push(`${name}: ${error}`),
       group: "register",
       machine: () => new Register(),

@@ -246,31 +246,30 @@ async function logIn(client: RawKafkaClient, user: string): Promise<void> {
 /** Has root join the group; returns the id of the member. */
 async function join(address: string): Promise<string> {
   let memberId = "";
-  await RawKafkaClient.with(address, async (root) => {
+  {
+    using root = await RawKafkaClient.connect(address);
     await logIn(root, "root");
     const joined = await root.ask("JoinGroup", 3, tableFor("").JoinGroup[0]);
     assertEquals(joined.errorCode, none);
     ({ memberId } = joined);
-  });
+  }
   return memberId;
 }
 
 Deno.test("attack: a Kafka client without rights uses every api", async () => {
-  await WholeCluster.with(async (cluster) => {
-    const broker = cluster.leader();
-    assert(broker !== undefined);
-    await homeOfMail(cluster);
-    const table = tableFor(await join(broker.address));
-    await RawKafkaClient.with(broker.address, async (client) => {
-      await logIn(client, "alice");
-      const found: Record<string, readonly number[]> = {};
-      const refuse = async <Name extends ApiName>(api: Name) => {
-        const [request] = table[api] as Refused<Name>;
-        found[api] = codesIn(await client.ask(api, newestOf(api), request));
-      };
-      for (const api of Object.keys(table) as ApiName[]) await refuse(api);
-      const wanted = Object.entries(table).map(([api, [, codes]]) => [api, codes]);
-      assertEquals(found, Object.fromEntries(wanted));
-    });
-  });
+  await using cluster = await WholeCluster.start();
+  const broker = cluster.leader();
+  assert(broker !== undefined);
+  await homeOfMail(cluster);
+  const table = tableFor(await join(broker.address));
+  using client = await RawKafkaClient.connect(broker.address);
+  await logIn(client, "alice");
+  const found: Record<string, readonly number[]> = {};
+  const refuse = async <Name extends ApiName>(api: Name) => {
+    const [request] = table[api] as Refused<Name>;
+    found[api] = codesIn(await client.ask(api, newestOf(api), request));
+  };
+  for (const api of Object.keys(table) as ApiName[]) await refuse(api);
+  const wanted = Object.entries(table).map(([api, [, codes]]) => [api, codes]);
+  assertEquals(found, Object.fromEntries(wanted));
 });

@@ -8,7 +8,7 @@ import {
   UNCHANGED_SETTINGS,
   workMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { eventually } from "../broker/cluster.ts";
+import { eventually } from "../../real_time.ts";
 import type { WholeCluster } from "./whole_cluster.ts";
 
 const DEADLINE_MS = 10_000;

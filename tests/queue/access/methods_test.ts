@@ -317,44 +317,43 @@ async function refuses(
 }
 
 Deno.test("attack: a user without rights calls every method of managers and brokers", async () => {
-  await WholeCluster.with(async (cluster) => {
-    const register = { ...orders, kind: "consumer", partition: null } as const;
-    const { id } = await cluster.ask("root", protocol.registerMethod, register);
-    const joining = managerMethods(id).find(({ name }) => name === protocol.joinGroupMethod.name)!;
-    await cluster.client("root").call(cluster.address, joining.name, joining.params, {
-      deadlineMs,
-    });
-    const { rpc } = cluster.manager.node.process;
-    assertEquals(served(rpc, "clients"), names(managerMethods(id)), "what a manager serves");
-    assertEquals(served(rpc, "peers"), MANAGER_PEERS, "what a manager serves to servers only");
-    for (const method of managerMethods(id)) await refuses(cluster, cluster.address, method);
-    for (const user of ["alice", "root"]) {
-      for (const name of MANAGER_PEERS) {
-        const call = () => cluster.client(user).call(cluster.address, name, null, { deadlineMs });
-        assertEquals((await assertRejects(call, TrilogError)).code, "unauthorized", name);
-      }
-    }
-
-    const broker = cluster.leader();
-    assert(broker !== undefined);
-    const { groupId, epoch } = broker.served("orders", 0)!;
-    const methods = brokerMethods({ groupId, epoch });
-    const mail = await homeOfMail(cluster);
-    const ofHomes = homeMethods(mail.home);
-    const all = names([...methods, ...ofHomes]);
-    assertEquals(served(broker.process.rpc, "clients"), all, "what a broker serves");
-    for (const method of ofHomes) await refuses(cluster, mail.broker.address, method);
-    const { name, request } = protocol.groupRequestMethod;
-    const removal = { method: protocol.deleteGroupMethod.name, request: null, asker: null };
-    const unseen = request.encode({ ...mail.home, ...removal, maxWaitMs: 0 });
-    const remove = () =>
-      cluster.client("root").call(mail.broker.address, name, unseen, { deadlineMs });
-    assertEquals(
-      (await assertRejects(remove, TrilogError)).code,
-      "unauthorized",
-      "it is not noted",
-    );
-    assertEquals(served(broker.process.rpc, "peers"), BROKER_PEERS);
-    for (const method of methods) await refuses(cluster, broker.address, method);
+  await using cluster = await WholeCluster.start();
+  const register = { ...orders, kind: "consumer", partition: null } as const;
+  const { id } = await cluster.ask("root", protocol.registerMethod, register);
+  const joining = managerMethods(id).find(({ name }) => name === protocol.joinGroupMethod.name)!;
+  await cluster.client("root").call(cluster.address, joining.name, joining.params, {
+    deadlineMs,
   });
+  const { rpc } = cluster.manager.node.process;
+  assertEquals(served(rpc, "clients"), names(managerMethods(id)), "what a manager serves");
+  assertEquals(served(rpc, "peers"), MANAGER_PEERS, "what a manager serves to servers only");
+  for (const method of managerMethods(id)) await refuses(cluster, cluster.address, method);
+  for (const user of ["alice", "root"]) {
+    for (const name of MANAGER_PEERS) {
+      const call = () => cluster.client(user).call(cluster.address, name, null, { deadlineMs });
+      assertEquals((await assertRejects(call, TrilogError)).code, "unauthorized", name);
+    }
+  }
+
+  const broker = cluster.leader();
+  assert(broker !== undefined);
+  const { groupId, epoch } = broker.served("orders", 0)!;
+  const methods = brokerMethods({ groupId, epoch });
+  const mail = await homeOfMail(cluster);
+  const ofHomes = homeMethods(mail.home);
+  const all = names([...methods, ...ofHomes]);
+  assertEquals(served(broker.process.rpc, "clients"), all, "what a broker serves");
+  for (const method of ofHomes) await refuses(cluster, mail.broker.address, method);
+  const { name, request } = protocol.groupRequestMethod;
+  const removal = { method: protocol.deleteGroupMethod.name, request: null, asker: null };
+  const unseen = request.encode({ ...mail.home, ...removal, maxWaitMs: 0 });
+  const remove = () =>
+    cluster.client("root").call(mail.broker.address, name, unseen, { deadlineMs });
+  assertEquals(
+    (await assertRejects(remove, TrilogError)).code,
+    "unauthorized",
+    "it is not noted",
+  );
+  assertEquals(served(broker.process.rpc, "peers"), BROKER_PEERS);
+  for (const method of methods) await refuses(cluster, broker.address, method);
 });

@@ -11,7 +11,7 @@ import {
   removeUserMethod,
   userDirectoryMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { eventually } from "../broker/cluster.ts";
+import { eventually } from "../../real_time.ts";
 import { RawKafkaClient } from "../kafka/client.ts";
 import { WholeCluster } from "./whole_cluster.ts";
 
@@ -33,55 +33,55 @@ async function produce({ httpAddress }: WholeCluster, producer_id: number): Prom
 }
 
 Deno.test("attack: requests and streams that were open before outlive a user's rights", async () => {
-  await WholeCluster.with(async (cluster) => {
-    const grant = { right: "admin", topics: "*" } as const;
-    const granting = { requestId: "grant", user: "alice", grant, granted: true };
-    await cluster.ask("root", grantMethod, granting);
-    const producer = { requestId: "p", kind: "producer", topic, partition: null } as const;
-    const { id } = await cluster.ask("root", registerMethod, producer);
-    const broker = cluster.leader();
-    assert(broker !== undefined);
-    const alice = { kind: "user", name: "alice" } as const;
-    const mayConsume = () => broker.access.allows(alice, "consume", topic);
-    await eventually("the broker knows the right", () => mayConsume() || null);
+  await using cluster = await WholeCluster.start();
+  const grant = { right: "admin", topics: "*" } as const;
+  const granting = { requestId: "grant", user: "alice", grant, granted: true };
+  await cluster.ask("root", grantMethod, granting);
+  const producer = { requestId: "p", kind: "producer", topic, partition: null } as const;
+  const { id } = await cluster.ask("root", registerMethod, producer);
+  const broker = cluster.leader();
+  assert(broker !== undefined);
+  const alice = { kind: "user", name: "alice" } as const;
+  const mayConsume = () => broker.access.allows(alice, "consume", topic);
+  await eventually("the broker knows the right", () => mayConsume() || null);
 
-    const { groupId, epoch } = broker.served(topic, 0)!;
-    const waits = { offset: 0, maxBytes: 1_000, minBytes: 1, maxWaitMs };
-    const request = { groupId, epoch, ...waits, isolation: "committed" } as const;
-    const fetched = cluster.client("alice")
-      .call(broker.address, fetchMethod.name, fetchMethod.request.encode(request), { deadlineMs });
-    const refused = assertRejects(() => fetched, TrilogError, "alice has no right consume");
-    const { version: knownVersion } = await cluster.ask("root", userDirectoryMethod, {
-      knownVersion: 0,
-      maxWaitMs: 0,
-    });
-    const directory = cluster.ask("alice", userDirectoryMethod, { knownVersion, maxWaitMs });
-    const hidden = assertRejects(() => directory, TrilogError, "alice has no right admin");
-    const events = await fetch(`http://${cluster.httpAddress}/dashboard/events`, {
-      headers: basic("alice"),
-      signal: AbortSignal.timeout(deadlineMs),
-    });
-    assertEquals(events.status, 200);
-    await RawKafkaClient.with(broker.address, async (client) => {
-      await client.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
-      await client.ask("SaslAuthenticate", 1, { authBytes: utf8("\0alice\0alice") });
-      const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 }];
-      const read = await client.send("Fetch", 11, {
-        maxWaitMs,
-        minBytes: 1,
-        maxBytes: 1_000,
-        isolationLevel: 0,
-        topics: [{ topic, partitions }],
-      });
-      await eventually("both wait", () => broker["fetching"].waiting > 0 || null);
-      await cluster.ask("root", removeUserMethod, { requestId: "remove", user: "alice" });
-      await eventually("the broker knows of it", () => !mayConsume() || null);
-      await produce(cluster, id);
-      const { responses: [{ partitions: [{ errorCode, records }] }] } = await read();
-      assertEquals([errorCode, records?.length], [kafkaError.topicAuthorizationFailed, 0]);
-    });
-    await Promise.all([refused, hidden]);
-    // The stream ends; it would go on with the cluster's news otherwise.
-    await events.text();
+  const { groupId, epoch } = broker.served(topic, 0)!;
+  const waits = { offset: 0, maxBytes: 1_000, minBytes: 1, maxWaitMs };
+  const request = { groupId, epoch, ...waits, isolation: "committed" } as const;
+  const fetched = cluster.client("alice")
+    .call(broker.address, fetchMethod.name, fetchMethod.request.encode(request), { deadlineMs });
+  const refused = assertRejects(() => fetched, TrilogError, "alice has no right consume");
+  const { version: knownVersion } = await cluster.ask("root", userDirectoryMethod, {
+    knownVersion: 0,
+    maxWaitMs: 0,
   });
+  const directory = cluster.ask("alice", userDirectoryMethod, { knownVersion, maxWaitMs });
+  const hidden = assertRejects(() => directory, TrilogError, "alice has no right admin");
+  const events = await fetch(`http://${cluster.httpAddress}/dashboard/events`, {
+    headers: basic("alice"),
+    signal: AbortSignal.timeout(deadlineMs),
+  });
+  assertEquals(events.status, 200);
+  {
+    using client = await RawKafkaClient.connect(broker.address);
+    await client.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
+    await client.ask("SaslAuthenticate", 1, { authBytes: utf8("\0alice\0alice") });
+    const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 }];
+    const read = await client.send("Fetch", 11, {
+      maxWaitMs,
+      minBytes: 1,
+      maxBytes: 1_000,
+      isolationLevel: 0,
+      topics: [{ topic, partitions }],
+    });
+    await eventually("both wait", () => broker["fetching"].waiting > 0 || null);
+    await cluster.ask("root", removeUserMethod, { requestId: "remove", user: "alice" });
+    await eventually("the broker knows of it", () => !mayConsume() || null);
+    await produce(cluster, id);
+    const { responses: [{ partitions: [{ errorCode, records }] }] } = await read();
+    assertEquals([errorCode, records?.length], [kafkaError.topicAuthorizationFailed, 0]);
+  }
+  await Promise.all([refused, hidden]);
+  // The stream ends; it would go on with the cluster's news otherwise.
+  await events.text();
 });

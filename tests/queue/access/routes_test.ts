@@ -93,23 +93,22 @@ async function ask(cluster: WholeCluster, route: string, [right, parameters = {}
 }
 
 Deno.test("attack: a user without rights asks every route of the HTTP API and the dashboard", async () => {
-  await WholeCluster.with(async (cluster) => {
-    const register = (kind: "producer" | "consumer") =>
-      cluster.ask("root", registerMethod, { requestId: kind, kind, topic, partition: null });
-    const table = tableFor((await register("consumer")).id, (await register("producer")).id);
-    const pages = dashboardRoutes({
-      client: Client.unconnected({ bootstrap: [cluster.address] }),
-      clock: systemClock,
-      logger: silentLogger,
-      name: "m1",
-      operations: true,
-      managersGroup: "managers",
-    });
-    const files = new Set(fileRoutes().map(({ path }) => path));
-    const dynamic = pages.filter(({ path }) => !files.has(path))
-      .map(({ method, path }) => `${method} ${path}`);
-    assertEquals(Object.keys(table).sort(), [...Object.keys(REFERENCE), ...dynamic].sort());
-    for (const [route, asked] of Object.entries(table)) await ask(cluster, route, asked);
-    for (const asked of OPERATIONS) await ask(cluster, "POST /dashboard/operation", asked);
+  await using cluster = await WholeCluster.start();
+  const register = (kind: "producer" | "consumer") =>
+    cluster.ask("root", registerMethod, { requestId: kind, kind, topic, partition: null });
+  const table = tableFor((await register("consumer")).id, (await register("producer")).id);
+  const pages = dashboardRoutes({
+    client: Client.unconnected({ bootstrap: [cluster.address] }),
+    clock: systemClock,
+    logger: silentLogger,
+    name: "m1",
+    operations: true,
+    managersGroup: "managers",
   });
+  const files = new Set(fileRoutes().map(({ path }) => path));
+  const dynamic = pages.filter(({ path }) => !files.has(path))
+    .map(({ method, path }) => `${method} ${path}`);
+  assertEquals(Object.keys(table).sort(), [...Object.keys(REFERENCE), ...dynamic].sort());
+  for (const [route, asked] of Object.entries(table)) await ask(cluster, route, asked);
+  for (const asked of OPERATIONS) await ask(cluster, "POST /dashboard/operation", asked);
 });

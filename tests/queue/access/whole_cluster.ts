@@ -5,9 +5,6 @@
  */
 
 import { join } from "@std/path";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import { Prng } from "../../../lib/base/prng.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import { randomIdentity } from "../../../lib/base/system_random.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
 import { userCredential } from "../../../lib/consensus/net/keys.ts";
@@ -28,7 +25,8 @@ import { ClusterHttp } from "../../../lib/server/cluster_http.ts";
 import { startManager } from "../../../lib/server/manager.ts";
 import { newClient } from "../../consensus/net/helpers.ts";
 import { freePort } from "../../e2e/ports.ts";
-import { eventually } from "../broker/cluster.ts";
+import { eventually, serverOptions } from "../../real_time.ts";
+import { temporaryDirectory } from "../../surroundings.ts";
 
 const TOKEN = "the secret of this cluster";
 const DEADLINE_MS = 60_000;
@@ -42,24 +40,19 @@ export class WholeCluster {
   readonly httpAddress = `127.0.0.1:${freePort()}`;
   readonly manager: Started;
   readonly brokers: readonly Broker[];
-  private readonly root = Deno.makeTempDirSync();
+  private readonly root = temporaryDirectory();
   private readonly clients = new Map<string, RpcClient>();
   private readonly stops: (() => unknown)[] = [];
 
   private constructor() {
     const access = new Access(true);
     const options = (name: string) => ({
-      name,
+      ...serverOptions(name),
       token: TOKEN,
       openToClients: true,
       disk: new DenoDisk(join(this.root, name)),
-      clock: systemClock,
-      random: new Prng(name.charCodeAt(1)),
-      logger: silentLogger,
-      heartbeatMs: 40,
       // No server fails here, and tests go on with the leader that they have found.
       electionTimeoutMs: 3_000,
-      newIdentity: randomIdentity,
       onFatal: () => {},
     });
     const settings = {
@@ -101,17 +94,16 @@ export class WholeCluster {
     this.stops.push(() => this.manager.stop());
   }
 
-  /** Runs `test` with a topic `orders` of one partition. */
-  static async with(test: (cluster: WholeCluster) => Promise<void>): Promise<void> {
+  /** With a topic `orders` of one partition. */
+  static async start(): Promise<WholeCluster> {
     const cluster = new WholeCluster();
-    try {
-      await cluster.fill();
-      await test(cluster);
-    } finally {
-      for (const client of cluster.clients.values()) client.close();
-      for (const stop of cluster.stops) await stop();
-      Deno.removeSync(cluster.root, { recursive: true });
-    }
+    await cluster.fill();
+    return cluster;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const client of this.clients.values()) client.close();
+    for (const stop of this.stops) await stop();
   }
 
   /** A client that has logged in as this user; "": one that has proved nothing. */

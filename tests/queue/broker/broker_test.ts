@@ -19,7 +19,8 @@ import {
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import type { Fetching } from "../../../lib/queue/broker/fetching.ts";
 import { heldMemory } from "../../memory.ts";
-import { codeOf, eventually, TestBrokers } from "./cluster.ts";
+import { eventually } from "../../real_time.ts";
+import { codeOf, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 
 const TARGET = { groupId: "g", epoch: 1 };
@@ -27,310 +28,292 @@ const TARGET = { groupId: "g", epoch: 1 };
 const LONG_MS = 30_000;
 
 Deno.test("what is produced to the leader is fetched with its offsets, on all replicas", async () => {
-  await TestBrokers.with(3, async (cluster) => {
-    await cluster.host("b2", "b1", "b3");
-    const first = await cluster.produce("b2", batchOf(2));
-    const second = await cluster.produce("b2", batchOf(3));
-    assertEquals([first.baseOffset, second.baseOffset, first.duplicate], [0, 2, false]);
-    assert(second.timeMs >= first.timeMs);
-    const { batches, startOffset, endOffset } = await cluster.fetch("b2", 0);
-    const { term } = cluster.partition("b2")!.replica.raft;
-    assertEquals(batches.map((batch) => readBatchHeader(batch).baseOffset), [0, 2]);
-    assertEquals(batches.map((batch) => readBatchHeader(batch).leaderEpoch), [term, term]);
-    assertEquals([startOffset, endOffset], [0, 5]);
-    assertEquals(await cluster.messages("b2", 1), ["1:m1", "2:m0", "3:m1", "4:m2"]);
-    await eventually(
-      "followers apply it",
-      () => ["b1", "b3"].every((name) => cluster.partition(name)!.machine.endOffset === 5) || null,
-    );
-  });
+  await using cluster = await TestBrokers.start(3);
+  await cluster.host("b2", "b1", "b3");
+  const first = await cluster.produce("b2", batchOf(2));
+  const second = await cluster.produce("b2", batchOf(3));
+  assertEquals([first.baseOffset, second.baseOffset, first.duplicate], [0, 2, false]);
+  assert(second.timeMs >= first.timeMs);
+  const { batches, startOffset, endOffset } = await cluster.fetch("b2", 0);
+  const { term } = cluster.partition("b2")!.replica.raft;
+  assertEquals(batches.map((batch) => readBatchHeader(batch).baseOffset), [0, 2]);
+  assertEquals(batches.map((batch) => readBatchHeader(batch).leaderEpoch), [term, term]);
+  assertEquals([startOffset, endOffset], [0, 5]);
+  assertEquals(await cluster.messages("b2", 1), ["1:m1", "2:m0", "3:m1", "4:m2"]);
+  await eventually(
+    "followers apply it",
+    () => ["b1", "b3"].every((name) => cluster.partition(name)!.machine.endOffset === 5) || null,
+  );
 });
 
 Deno.test("requests to the wrong broker, epoch or group are refused, with the leader's address", async () => {
-  await TestBrokers.with(3, async (cluster) => {
-    await cluster.host("b1", "b2", "b3");
-    await eventually(
-      "b3 knows the leader",
-      () => cluster.partition("b3")!.replica.leaderAddress() ?? null,
-    );
-    const refusal = await cluster.produce("b3", batchOf(1)).then(() => null, toTrilogError);
-    assertEquals(refusal?.code, "not_leader");
-    assertEquals(refusal?.leader, cluster.get("b1").broker.address);
-    assertEquals(await codeOf(cluster.fetch("b3", 0)), "not_leader");
-    assertEquals(await codeOf(cluster.fetch("b1", 0, { epoch: 2 })), "unknown_group");
-    assertEquals(await codeOf(cluster.fetch("b1", 0, { groupId: "other" })), "unknown_group");
-  });
+  await using cluster = await TestBrokers.start(3);
+  await cluster.host("b1", "b2", "b3");
+  await eventually(
+    "b3 knows the leader",
+    () => cluster.partition("b3")!.replica.leaderAddress() ?? null,
+  );
+  const refusal = await cluster.produce("b3", batchOf(1)).then(() => null, toTrilogError);
+  assertEquals(refusal?.code, "not_leader");
+  assertEquals(refusal?.leader, cluster.get("b1").broker.address);
+  assertEquals(await codeOf(cluster.fetch("b3", 0)), "not_leader");
+  assertEquals(await codeOf(cluster.fetch("b1", 0, { epoch: 2 })), "unknown_group");
+  assertEquals(await codeOf(cluster.fetch("b1", 0, { groupId: "other" })), "unknown_group");
 });
 
 Deno.test("requests that name no epoch reach no replica of one that was given up", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    const { broker } = cluster.get("b1");
-    const { topic, partition } = cluster.partition("b1")!;
-    assertEquals(broker.served(topic, partition)?.epoch, 1);
-    const { current } = broker["assignments"];
-    const replicas = current.replicas.map((replica) => ({ ...replica, epoch: 2 }));
-    broker["assignments"].take({ ...current, version: current.version + 1, replicas });
-    assertEquals(broker.served(topic, partition), undefined);
-  });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  const { broker } = cluster.get("b1");
+  const { topic, partition } = cluster.partition("b1")!;
+  assertEquals(broker.served(topic, partition)?.epoch, 1);
+  const { current } = broker["assignments"];
+  const replicas = current.replicas.map((replica) => ({ ...replica, epoch: 2 }));
+  broker["assignments"].take({ ...current, version: current.version + 1, replicas });
+  assertEquals(broker.served(topic, partition), undefined);
 });
 
 Deno.test("duplicates get the first answer, gaps and broken batches are refused", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    await cluster.produce("b1", batchOf(4));
-    assertEquals((await cluster.produce("b1", sentBy(7, 0, 2))).baseOffset, 4);
-    const repeated = await cluster.produce("b1", sentBy(7, 0, 2));
-    assertEquals([repeated.baseOffset, repeated.duplicate], [4, true]);
-    assertEquals(await codeOf(cluster.produce("b1", sentBy(7, 5))), "out_of_order_sequence");
-    const broken = batchOf(1);
-    broken[broken.length - 1] ^= 1;
-    assertEquals(await codeOf(cluster.produce("b1", broken)), "invalid_batch");
-    const large = new Uint8Array(limits.batchBytes + 1);
-    assertEquals(await codeOf(cluster.produce("b1", large)), "message_too_large");
-    assertEquals((await cluster.messages("b1")).length, 6);
-  });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  await cluster.produce("b1", batchOf(4));
+  assertEquals((await cluster.produce("b1", sentBy(7, 0, 2))).baseOffset, 4);
+  const repeated = await cluster.produce("b1", sentBy(7, 0, 2));
+  assertEquals([repeated.baseOffset, repeated.duplicate], [4, true]);
+  assertEquals(await codeOf(cluster.produce("b1", sentBy(7, 5))), "out_of_order_sequence");
+  const broken = batchOf(1);
+  broken[broken.length - 1] ^= 1;
+  assertEquals(await codeOf(cluster.produce("b1", broken)), "invalid_batch");
+  const large = new Uint8Array(limits.batchBytes + 1);
+  assertEquals(await codeOf(cluster.produce("b1", large)), "message_too_large");
+  assertEquals((await cluster.messages("b1")).length, 6);
 });
 
 Deno.test("the leader alone can acknowledge, before anything is durable or has an offset", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    const ask = (batch: Uint8Array) =>
-      cluster.call("b1", produceMethod, { ...TARGET, batch, acks: "leader" as const });
-    const { disk } = cluster.get("b1");
-    disk.full = true;
-    assertEquals(await ask(batchOf(50)), { baseOffset: null, timeMs: 0, duplicate: false });
-    assertEquals(await cluster.messages("b1"), []);
-    disk.full = false;
-    await eventually(
-      "it is there",
-      () => cluster.partition("b1")!.machine.endOffset === 50 || null,
-    );
-    assertEquals(await codeOf(ask(sentBy(7, 0))), "invalid_argument");
-  });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  const ask = (batch: Uint8Array) =>
+    cluster.call("b1", produceMethod, { ...TARGET, batch, acks: "leader" as const });
+  const { disk } = cluster.get("b1");
+  disk.full = true;
+  assertEquals(await ask(batchOf(50)), { baseOffset: null, timeMs: 0, duplicate: false });
+  assertEquals(await cluster.messages("b1"), []);
+  disk.full = false;
+  await eventually(
+    "it is there",
+    () => cluster.partition("b1")!.machine.endOffset === 50 || null,
+  );
+  assertEquals(await codeOf(ask(sentBy(7, 0))), "invalid_argument");
 });
 
 Deno.test("a leader deletes the offsets of groups that the managers deleted", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    const claim = (group: string, generation: number) =>
-      cluster.call("b1", claimMethod, { ...TARGET, group, born: 1, generation, member: "x" });
-    await claim("gone", 3);
-    await claim("made-again", 8);
-    await claim("kept", 4);
-    cluster.managers.deletedGroups.set("gone", 7).set("made-again", 7);
-    await eventually("the offsets are gone", () => {
-      const left = [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
-      return left.length === 2 || null;
-    });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  const claim = (group: string, generation: number) =>
+    cluster.call("b1", claimMethod, { ...TARGET, group, born: 1, generation, member: "x" });
+  await claim("gone", 3);
+  await claim("made-again", 8);
+  await claim("kept", 4);
+  cluster.managers.deletedGroups.set("gone", 7).set("made-again", 7);
+  await eventually("the offsets are gone", () => {
     const left = [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
-    assertEquals(left, [["made-again", 8], ["kept", 4]]);
+    return left.length === 2 || null;
   });
+  const left = [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
+  assertEquals(left, [["made-again", 8], ["kept", 4]]);
 });
 
 Deno.test("attack: a generation that no clean-up can name fences a group for good", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    const claimant = { ...TARGET, group: "readers", born: 1, generation: Number.MAX_SAFE_INTEGER };
-    const offset = { offset: 0, metadata: null, leaderEpoch: null, member: "" };
-    const codes = [
-      await codeOf(cluster.call("b1", claimMethod, { ...claimant, member: "x" })),
-      await codeOf(cluster.call("b1", keepOffsetMethod, { ...claimant, ...offset })),
-      await codeOf(cluster.call("b1", keptOffsetMethod, claimant)),
-    ];
-    assertEquals(codes, Array(3).fill("invalid_argument"));
-  });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  const claimant = { ...TARGET, group: "readers", born: 1, generation: Number.MAX_SAFE_INTEGER };
+  const offset = { offset: 0, metadata: null, leaderEpoch: null, member: "" };
+  const codes = [
+    await codeOf(cluster.call("b1", claimMethod, { ...claimant, member: "x" })),
+    await codeOf(cluster.call("b1", keepOffsetMethod, { ...claimant, ...offset })),
+    await codeOf(cluster.call("b1", keptOffsetMethod, claimant)),
+  ];
+  assertEquals(codes, Array(3).fill("invalid_argument"));
 });
 
 Deno.test("commits and refused batches between the messages leave no gap for consumers", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    const member = { ...TARGET, group: "readers", generation: 1, member: "x" };
-    assertEquals((await cluster.call("b1", claimMethod, { ...member, born: 0 })).offset, null);
-    await cluster.produce("b1", batchOf(2));
-    assertEquals((await cluster.call("b1", commitMethod, { ...member, offset: 1 })).offset, 1);
-    await codeOf(cluster.produce("b1", sentBy(7, 5)));
-    await cluster.produce("b1", batchOf(1));
-    assertEquals(await cluster.messages("b1"), ["0:m0", "1:m1", "2:m0"]);
-    assertEquals(await cluster.messages("b1", 2), ["2:m0"]);
-    const claimed = await cluster.call("b1", claimMethod, {
-      ...member,
-      born: 0,
-      generation: 2,
-    });
-    assertEquals(claimed.offset, 1);
-    assertEquals(
-      await codeOf(cluster.call("b1", commitMethod, { ...member, offset: 2 })),
-      "fenced",
-    );
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  const member = { ...TARGET, group: "readers", generation: 1, member: "x" };
+  assertEquals((await cluster.call("b1", claimMethod, { ...member, born: 0 })).offset, null);
+  await cluster.produce("b1", batchOf(2));
+  assertEquals((await cluster.call("b1", commitMethod, { ...member, offset: 1 })).offset, 1);
+  await codeOf(cluster.produce("b1", sentBy(7, 5)));
+  await cluster.produce("b1", batchOf(1));
+  assertEquals(await cluster.messages("b1"), ["0:m0", "1:m1", "2:m0"]);
+  assertEquals(await cluster.messages("b1", 2), ["2:m0"]);
+  const claimed = await cluster.call("b1", claimMethod, {
+    ...member,
+    born: 0,
+    generation: 2,
   });
+  assertEquals(claimed.offset, 1);
+  assertEquals(
+    await codeOf(cluster.call("b1", commitMethod, { ...member, offset: 2 })),
+    "fenced",
+  );
 });
 
 Deno.test("a fetch is held to its size, but always brings one batch", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    for (let batch = 0; batch < 5; batch += 1) await cluster.produce("b1", batchOf(10));
-    const { length } = batchOf(10);
-    const counts = async (maxBytes: number) =>
-      (await cluster.fetch("b1", 0, { maxBytes })).batches.length;
-    assertEquals(await counts(1), 1);
-    assertEquals(await counts(length * 3), 3);
-    assertEquals(await counts(length * 3 - 1), 2);
-    assertEquals(await counts(2 ** 30), 5);
-  });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  for (let batch = 0; batch < 5; batch += 1) await cluster.produce("b1", batchOf(10));
+  const { length } = batchOf(10);
+  const counts = async (maxBytes: number) =>
+    (await cluster.fetch("b1", 0, { maxBytes })).batches.length;
+  assertEquals(await counts(1), 1);
+  assertEquals(await counts(length * 3), 3);
+  assertEquals(await counts(length * 3 - 1), 2);
+  assertEquals(await counts(2 ** 30), 5);
 });
 
 Deno.test("offsets outside the partition are refused, and the end is an empty answer", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    await cluster.produce("b1", batchOf(3));
-    assertEquals((await cluster.fetch("b1", 3)).batches, []);
-    const refusal = await cluster.fetch("b1", 4).then(() => null, toTrilogError);
-    assertEquals(refusal?.code, "offset_out_of_range");
-    assert(refusal!.message.endsWith("it goes from 0 to 3"), refusal!.message);
-  });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  await cluster.produce("b1", batchOf(3));
+  assertEquals((await cluster.fetch("b1", 3)).batches, []);
+  const refusal = await cluster.fetch("b1", 4).then(() => null, toTrilogError);
+  assertEquals(refusal?.code, "offset_out_of_range");
+  assert(refusal!.message.endsWith("it goes from 0 to 3"), refusal!.message);
 });
 
 Deno.test("a fetch at the end waits for a message, for enough of them, or until its time", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    const startMs = systemClock.monotonicMs();
-    assertEquals((await cluster.fetch("b1", 0, { maxWaitMs: 60 })).batches, []);
-    assert(systemClock.monotonicMs() - startMs >= 55);
-    const size = batchOf(1).length;
-    const one = cluster.fetch("b1", 0, { maxWaitMs: LONG_MS });
-    const three = cluster.fetch("b1", 0, { maxWaitMs: LONG_MS, minBytes: 3 * size });
-    let threeAnswered = false;
-    void three.then(() => threeAnswered = true);
-    await cluster.produce("b1", batchOf(1));
-    assertEquals((await one).endOffset, 1);
-    await cluster.produce("b1", batchOf(1));
-    await sleep(systemClock, 20);
-    assertEquals(threeAnswered, false);
-    await cluster.produce("b1", batchOf(1));
-    assertEquals((await three).batches.length, 3);
-    assert(systemClock.monotonicMs() - startMs < LONG_MS);
-  });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  const startMs = systemClock.monotonicMs();
+  assertEquals((await cluster.fetch("b1", 0, { maxWaitMs: 60 })).batches, []);
+  assert(systemClock.monotonicMs() - startMs >= 55);
+  const size = batchOf(1).length;
+  const one = cluster.fetch("b1", 0, { maxWaitMs: LONG_MS });
+  const three = cluster.fetch("b1", 0, { maxWaitMs: LONG_MS, minBytes: 3 * size });
+  let threeAnswered = false;
+  void three.then(() => threeAnswered = true);
+  await cluster.produce("b1", batchOf(1));
+  assertEquals((await one).endOffset, 1);
+  await cluster.produce("b1", batchOf(1));
+  await sleep(systemClock, 20);
+  assertEquals(threeAnswered, false);
+  await cluster.produce("b1", batchOf(1));
+  assertEquals((await three).batches.length, 3);
+  assert(systemClock.monotonicMs() - startMs < LONG_MS);
 });
 
 Deno.test("attack: fetches that wait for more than there is fill the memory of a broker", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    const builder = new BatchBuilder();
-    builder.add(null, new Uint8Array(limits.messageBytes - 1), 1_000);
-    const batch = builder.finish();
-    for (let at = 0; at < 3; at += 1) await cluster.produce("b1", batch);
-    const more = { maxBytes: 2 ** 30, minBytes: 2 ** 30, maxWaitMs: 60_000 };
-    const waiting = Array.from({ length: 250 }, () => codeOf(cluster.fetch("b1", 0, more)));
-    const { fetching } = cluster.get("b1").broker as unknown as { fetching: Fetching };
-    await eventually("all wait", () => fetching.waiting === waiting.length || null);
-    await eventually(
-      "they hold little",
-      () => heldMemory().buffersBytes < 500 * 1024 * 1024 || null,
-    );
-    const { batches } = await cluster.fetch("b1", 0, { ...more, maxWaitMs: 50 });
-    assertEquals(batches.length, 3, "all that there is, when the time is over");
-  });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  const builder = new BatchBuilder();
+  builder.add(null, new Uint8Array(limits.messageBytes - 1), 1_000);
+  const batch = builder.finish();
+  for (let at = 0; at < 3; at += 1) await cluster.produce("b1", batch);
+  const more = { maxBytes: 2 ** 30, minBytes: 2 ** 30, maxWaitMs: 60_000 };
+  const waiting = Array.from({ length: 250 }, () => codeOf(cluster.fetch("b1", 0, more)));
+  const { fetching } = cluster.get("b1").broker as unknown as { fetching: Fetching };
+  await eventually("all wait", () => fetching.waiting === waiting.length || null);
+  await eventually(
+    "they hold little",
+    () => heldMemory().buffersBytes < 500 * 1024 * 1024 || null,
+  );
+  const { batches } = await cluster.fetch("b1", 0, { ...more, maxWaitMs: 50 });
+  assertEquals(batches.length, 3, "all that there is, when the time is over");
 });
 
 Deno.test("a waiting fetch fails at once when the leader changes", async () => {
-  await TestBrokers.with(3, async (cluster) => {
-    await cluster.host("b1", "b2", "b3");
-    const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: LONG_MS }));
-    const { broker } = cluster.get("b1");
-    await eventually("it waits", () => broker["fetching"].waiting === 1 || null);
-    const startMs = systemClock.monotonicMs();
-    const { replica } = cluster.partition("b1")!;
-    const { term } = replica.raft;
-    // A transfer that takes too long is given up.
-    await eventually("another term", () => {
-      if (replica.raft.term > term) return true;
-      replica.transferLeadership(cluster.id("b2"));
-      return null;
-    });
-    assertEquals(await waiting, "not_leader");
-    assert(systemClock.monotonicMs() - startMs < LONG_MS / 2);
+  await using cluster = await TestBrokers.start(3);
+  await cluster.host("b1", "b2", "b3");
+  const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: LONG_MS }));
+  const { broker } = cluster.get("b1");
+  await eventually("it waits", () => broker["fetching"].waiting === 1 || null);
+  const startMs = systemClock.monotonicMs();
+  const { replica } = cluster.partition("b1")!;
+  const { term } = replica.raft;
+  // A transfer that takes too long is given up.
+  await eventually("another term", () => {
+    if (replica.raft.term > term) return true;
+    replica.transferLeadership(cluster.id("b2"));
+    return null;
   });
+  assertEquals(await waiting, "not_leader");
+  assert(systemClock.monotonicMs() - startMs < LONG_MS / 2);
 });
 
 Deno.test("a waiting fetch fails at once when its partition is deleted", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: LONG_MS }));
-    const { broker } = cluster.get("b1");
-    await eventually("it waits", () => broker["fetching"].waiting === 1 || null);
-    const startMs = systemClock.monotonicMs();
-    cluster.managers.wanted.clear();
-    cluster.managers.bury("g", cluster.id("b1"));
-    assertEquals(await waiting, "unknown_group");
-    assert(systemClock.monotonicMs() - startMs < LONG_MS / 2);
-  });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: LONG_MS }));
+  const { broker } = cluster.get("b1");
+  await eventually("it waits", () => broker["fetching"].waiting === 1 || null);
+  const startMs = systemClock.monotonicMs();
+  cluster.managers.wanted.clear();
+  cluster.managers.bury("g", cluster.id("b1"));
+  assertEquals(await waiting, "unknown_group");
+  assert(systemClock.monotonicMs() - startMs < LONG_MS / 2);
 });
 
 Deno.test("a reader of a broker that is stopping is to ask another one", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    await cluster.produce("b1", batchOf(1));
-    cluster.get("b1").broker.process.host.stop();
-    assertEquals(await codeOf(cluster.fetch("b1", 0, { isolation: "committed" })), "shutting_down");
-  });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  await cluster.produce("b1", batchOf(1));
+  cluster.get("b1").broker.process.host.stop();
+  assertEquals(await codeOf(cluster.fetch("b1", 0, { isolation: "committed" })), "shutting_down");
 });
 
 Deno.test("offsets are found by place and by time", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    const at = async (where: "earliest" | "latest" | "time", timeMs = 0) =>
-      (await cluster.call("b1", listOffsetsMethod, { ...TARGET, at: where, timeMs })).offset;
-    assertEquals([await at("earliest"), await at("latest"), await at("time", 5)], [0, 0, 0]);
-    await cluster.produce("b1", batchOf(3, {}, 1_000));
-    await cluster.produce("b1", batchOf(3, {}, 2_000));
-    assertEquals([await at("earliest"), await at("latest")], [0, 6]);
-    const times = [0, 1_000, 1_002, 1_003, 2_001, 2_003];
-    const found = [];
-    for (const timeMs of times) found.push(await at("time", timeMs));
-    assertEquals(found, [0, 0, 2, 3, 4, 6]);
-  });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  const at = async (where: "earliest" | "latest" | "time", timeMs = 0) =>
+    (await cluster.call("b1", listOffsetsMethod, { ...TARGET, at: where, timeMs })).offset;
+  assertEquals([await at("earliest"), await at("latest"), await at("time", 5)], [0, 0, 0]);
+  await cluster.produce("b1", batchOf(3, {}, 1_000));
+  await cluster.produce("b1", batchOf(3, {}, 2_000));
+  assertEquals([await at("earliest"), await at("latest")], [0, 6]);
+  const times = [0, 1_000, 1_002, 1_003, 2_001, 2_003];
+  const found = [];
+  for (const timeMs of times) found.push(await at("time", timeMs));
+  assertEquals(found, [0, 0, 2, 3, 4, 6]);
 });
 
 Deno.test("attack 9: invented groups, generations and HTTP consumers do not fill a partition", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    cluster.managers.nextGeneration = 100;
-    cluster.managers.registeredConsumers = 10;
-    const claim = (group: string, generation: number) =>
-      cluster.call("b1", claimMethod, { ...TARGET, group, born: 1, generation, member: "x" });
-    await claim("real", 99);
-    await claim("fenced-off", 2 ** 40);
-    assertEquals(await codeOf(claim("real", Number.MAX_SAFE_INTEGER)), "invalid_argument");
-    for (const consumer of [3, 11, Number.MAX_SAFE_INTEGER]) {
-      await cluster.call("b1", dequeueMethod, { ...TARGET, consumer, requestId: "r", turn: 0 });
-    }
-    const { machine } = cluster.partition("b1")!;
-    await eventually("the inventions are gone", () => {
-      const left = [...machine.positionsLeft?.groups.generations() ?? []].length +
-        [...machine.positionsLeft?.consumers.ids() ?? []].length;
-      return left === 2 || null;
-    });
-    assertEquals([...machine.positionsLeft?.groups.generations() ?? []], [["real", 99]]);
-    assertEquals([...machine.positionsLeft?.consumers.ids() ?? []], [3]);
-    assertEquals((await claim("fenced-off", 98)).offset, null);
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  cluster.managers.nextGeneration = 100;
+  cluster.managers.registeredConsumers = 10;
+  const claim = (group: string, generation: number) =>
+    cluster.call("b1", claimMethod, { ...TARGET, group, born: 1, generation, member: "x" });
+  await claim("real", 99);
+  await claim("fenced-off", 2 ** 40);
+  assertEquals(await codeOf(claim("real", Number.MAX_SAFE_INTEGER)), "invalid_argument");
+  for (const consumer of [3, 11, Number.MAX_SAFE_INTEGER]) {
+    await cluster.call("b1", dequeueMethod, { ...TARGET, consumer, requestId: "r", turn: 0 });
+  }
+  const { machine } = cluster.partition("b1")!;
+  await eventually("the inventions are gone", () => {
+    const left = [...machine.positionsLeft?.groups.generations() ?? []].length +
+      [...machine.positionsLeft?.consumers.ids() ?? []].length;
+    return left === 2 || null;
   });
+  assertEquals([...machine.positionsLeft?.groups.generations() ?? []], [["real", 99]]);
+  assertEquals([...machine.positionsLeft?.consumers.ids() ?? []], [3]);
+  assertEquals((await claim("fenced-off", 98)).offset, null);
 });
 
 Deno.test("attack: a client asks dozens of times at once for the metrics of all partitions", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    const metrics = cluster.get("b1").broker["metrics"];
-    const families = metrics.families.bind(metrics);
-    let turn = 0;
-    const turns: number[] = [];
-    metrics.families = (...present) => {
-      turns.push(turn);
-      return families(...present);
-    };
-    const next = () => systemClock.nextTurn(() => (turn += 1, turns.length < 50 && next()));
-    next();
-    const ask = () => cluster.call("b1", metricsMethod, { asker: "test" });
-    await Promise.all(Array.from({ length: 50 }, ask));
-    assert(new Set(turns).size > 40, `${new Set(turns).size} turns for 50 answers`);
-  });
+  await using cluster = await TestBrokers.start(1);
+  const metrics = cluster.get("b1").broker["metrics"];
+  const families = metrics.families.bind(metrics);
+  let turn = 0;
+  const turns: number[] = [];
+  metrics.families = (...present) => {
+    turns.push(turn);
+    return families(...present);
+  };
+  const next = () => systemClock.nextTurn(() => (turn += 1, turns.length < 50 && next()));
+  next();
+  const ask = () => cluster.call("b1", metricsMethod, { asker: "test" });
+  await Promise.all(Array.from({ length: 50 }, ask));
+  assert(new Set(turns).size > 40, `${new Set(turns).size} turns for 50 answers`);
 });

@@ -1,12 +1,7 @@
 /** Real brokers in one process, on real sockets and directories, under managers that obey a test. */
 
 import { join } from "@std/path";
-import { sleep } from "../../../lib/base/clock.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import { Prng } from "../../../lib/base/prng.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
-import { randomIdentity } from "../../../lib/base/system_random.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { displayText } from "../../../lib/base/bytes.ts";
 import { Broker } from "../../../lib/queue/broker/broker.ts";
@@ -36,36 +31,17 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { homeOf } from "../../../lib/queue/client/homes.ts";
 import { encodeForEntry } from "../../../lib/queue/metadata/moved_groups.ts";
-import { newCounters } from "../../../lib/consensus/net/counters.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
-import { RpcClient } from "../../../lib/consensus/net/rpc_client.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import type { Disk, DiskFile } from "../../../lib/consensus/storage/disk.ts";
-import { LOOPBACK, TestNode } from "../../consensus/net/helpers.ts";
+import { LOOPBACK, newClient, TestNode } from "../../consensus/net/helpers.ts";
+import { eventually, PATIENCE_MS, serverOptions } from "../../real_time.ts";
+import { temporaryDirectory } from "../../surroundings.ts";
 
 export const CLUSTER = "00000000000000c1";
-const PATIENCE_MS = 60_000;
+
 /** For a call that is made again where it gets no answer. */
 export const ATTEMPT_MS = 2_000;
-
-/** Tries until `attempt` gives something else than null or undefined and does not throw. */
-export async function eventually<T>(
-  what: string,
-  attempt: () => Promise<T | null | undefined> | T | null | undefined,
-): Promise<T> {
-  const endMs = systemClock.monotonicMs() + PATIENCE_MS;
-  let last: unknown = null;
-  while (systemClock.monotonicMs() < endMs) {
-    try {
-      const value = await attempt();
-      if (value !== null && value !== undefined) return value;
-    } catch (thrown) {
-      last = thrown;
-    }
-    await sleep(systemClock, 10);
-  }
-  throw new Error(`not within ${PATIENCE_MS} ms: ${what}; last: ${last}`);
-}
 
 /** A real directory whose device is full when a test says so, or small. */
 export class TightDisk extends DenoDisk {
@@ -297,36 +273,20 @@ interface Running {
 
 export class TestBrokers {
   readonly managers = new ObedientManagers();
-  readonly rpc: RpcClient;
-  private readonly root = Deno.makeTempDirSync();
+  readonly rpc = newClient({ policy: clientPolicy("test") });
+  private readonly root = temporaryDirectory();
   private readonly running = new Map<string, Running>();
-  segmentBytes = 1024 * 1024;
   /** None by default: a journal puts back what tests take away from segments. */
   journalBytes = 0;
 
-  constructor() {
-    this.rpc = new RpcClient({
-      policy: clientPolicy("test"),
-      clock: systemClock,
-      random: new Prng(1),
-      counters: newCounters(),
-    });
-  }
+  private constructor(private readonly segmentBytes: number) {}
 
-  /** Runs `test` with brokers `b1` to `b<count>`, and cleans up after it. */
-  static async with(count: number, test: (cluster: TestBrokers) => Promise<void>): Promise<void> {
-    const cluster = new TestBrokers();
-    await cluster.run(count, () => test(cluster));
-  }
-
-  async run(count: number, test: () => Promise<void>): Promise<void> {
-    try {
-      for (let number = 1; number <= count; number += 1) this.start(`b${number}`);
-      await eventually("all register", () => this.managers.heartbeats.size >= count || null);
-      await test();
-    } finally {
-      await this.end();
-    }
+  /** Brokers `b1` to `b<count>`. */
+  static async start(count: number, segmentBytes = 1024 * 1024): Promise<TestBrokers> {
+    const cluster = new TestBrokers(segmentBytes);
+    for (let number = 1; number <= count; number += 1) cluster.start(`b${number}`);
+    await eventually("all register", () => cluster.managers.heartbeats.size >= count || null);
+    return cluster;
   }
 
   start(name: string, listen = LOOPBACK, capacityBytes = Infinity): Running {
@@ -338,16 +298,11 @@ export class TestBrokers {
       fatal: null,
     };
     running.broker = Broker.start({
-      name,
+      ...serverOptions(name),
       listen,
       token: "",
       disk: disk as Disk,
-      clock: systemClock,
-      random: new Prng(name.charCodeAt(1)),
-      logger: silentLogger,
-      heartbeatMs: 40,
-      electionTimeoutMs: 200,
-      newIdentity: randomIdentity,
+
       onFatal: (error) => {
         running.fatal = error;
       },
@@ -477,12 +432,11 @@ export class TestBrokers {
     }
   }
 
-  private async end(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     for (const { broker } of this.running.values()) await broker.process.stop();
     this.rpc.close();
     await this.managers.node.mux.close(100);
     for (const { fatal } of this.running.values()) if (fatal !== null) throw fatal;
-    Deno.removeSync(this.root, { recursive: true });
   }
 }
 

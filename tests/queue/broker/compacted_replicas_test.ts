@@ -8,8 +8,9 @@ import type { ServedPartition } from "../../../lib/queue/broker/served_partition
 import { survey } from "../../../lib/queue/broker/succession.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { compactionOf } from "../../../lib/queue/protocol/mod.ts";
+import { eventually } from "../../real_time.ts";
 import { Applier, batchOf } from "../partition/support.ts";
-import { eventually, TestBrokers } from "./cluster.ts";
+import { TestBrokers } from "./cluster.ts";
 
 const NAMES = ["b1", "b2", "b3"];
 const compaction = compactionOf([
@@ -24,26 +25,25 @@ function isOnDisk(directory: string, text: string): boolean {
 }
 
 Deno.test("a superseded value leaves every disk after the longest lag, though nothing more is written", async () => {
-  await TestBrokers.with(3, async (cluster) => {
-    cluster.managers.level = 2;
-    const replicas = cluster.ids(...NAMES);
-    cluster.managers.want("g", { replicas, founders: replicas, compaction });
-    await eventually("all replicas to end their segments by age", () => {
-      const spanOf = (name: string) => cluster.partition(name)?.replica.store.rollAfterMs;
-      return NAMES.every((name) => spanOf(name) === 1_000) || null;
-    });
-    for (const [baseSequence, value] of ["a secret", "no more"].entries()) {
-      const builder = new BatchBuilder();
-      builder.add(utf8("key"), utf8(value), 1);
-      await cluster.deliver(builder.finish({ producerId: 7, producerEpoch: 0, baseSequence }));
-    }
-    for (const name of NAMES) {
-      const has = (text: string) => isOnDisk(cluster.directory(name), text);
-      await eventually(`${name} to drop it`, () => has("no more") && !has("a secret") || null);
-    }
-    const left = await eventually("a leader", () => cluster.messages(cluster.leaders()[0]));
-    assertEquals(left, ["1:no more"]);
+  await using cluster = await TestBrokers.start(3);
+  cluster.managers.level = 2;
+  const replicas = cluster.ids(...NAMES);
+  cluster.managers.want("g", { replicas, founders: replicas, compaction });
+  await eventually("all replicas to end their segments by age", () => {
+    const spanOf = (name: string) => cluster.partition(name)?.replica.store.rollAfterMs;
+    return NAMES.every((name) => spanOf(name) === 1_000) || null;
   });
+  for (const [baseSequence, value] of ["a secret", "no more"].entries()) {
+    const builder = new BatchBuilder();
+    builder.add(utf8("key"), utf8(value), 1);
+    await cluster.deliver(builder.finish({ producerId: 7, producerEpoch: 0, baseSequence }));
+  }
+  for (const name of NAMES) {
+    const has = (text: string) => isOnDisk(cluster.directory(name), text);
+    await eventually(`${name} to drop it`, () => has("no more") && !has("a secret") || null);
+  }
+  const left = await eventually("a leader", () => cluster.messages(cluster.leaders()[0]));
+  assertEquals(left, ["1:no more"]);
 });
 
 Deno.test("a survey tells of a replica whose compacted log begins behind messages that it needs", () => {

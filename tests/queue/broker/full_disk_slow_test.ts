@@ -1,7 +1,8 @@
 /** Brokers whose disks have no room left: retention makes some, starts and peers need none. */
 
 import { assert, assertEquals } from "@std/assert";
-import { codeOf, eventually, TestBrokers } from "./cluster.ts";
+import { eventually } from "../../real_time.ts";
+import { codeOf, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 
 const SEGMENT_BYTES = 8 * 1024;
@@ -12,20 +13,17 @@ const NAMES = ["b1", "b2", "b3"];
 async function withSmallDisks(
   test: (cluster: TestBrokers, retain: (bytes: number) => void) => Promise<void>,
 ): Promise<void> {
-  const cluster = new TestBrokers();
-  cluster.segmentBytes = SEGMENT_BYTES;
-  await cluster.run(3, async () => {
-    await cluster.host(...NAMES);
-    for (const name of NAMES) cluster.get(name).disk.capacityBytes = CAPACITY_BYTES;
-    const replicas = cluster.ids(...NAMES);
-    const retain = (retentionBytes: number) =>
-      cluster.managers.want("g", {
-        replicas,
-        founders: replicas,
-        settings: { retentionBytes, retentionMs: 0 },
-      });
-    await test(cluster, retain);
-  });
+  await using cluster = await TestBrokers.start(3, SEGMENT_BYTES);
+  await cluster.host(...NAMES);
+  for (const name of NAMES) cluster.get(name).disk.capacityBytes = CAPACITY_BYTES;
+  const replicas = cluster.ids(...NAMES);
+  const retain = (retentionBytes: number) =>
+    cluster.managers.want("g", {
+      replicas,
+      founders: replicas,
+      settings: { retentionBytes, retentionMs: 0 },
+    });
+  await test(cluster, retain);
 }
 
 /** Produces until a broker refuses for want of room. */

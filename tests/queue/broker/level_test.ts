@@ -1,27 +1,27 @@
 import { assertEquals } from "@std/assert";
+import { eventually } from "../../real_time.ts";
 import { batchOf } from "../partition/support.ts";
-import { eventually, TestBrokers } from "./cluster.ts";
+import { TestBrokers } from "./cluster.ts";
 
 Deno.test("a partition gets the cluster's level when it is next written to, without an offset", async () => {
-  await TestBrokers.with(3, async (cluster) => {
-    await cluster.host("b1", "b2", "b3");
-    await cluster.produce("b1", batchOf(2));
-    const levels = () =>
-      ["b1", "b2", "b3"].map((name) => cluster.partition(name)!.replica.applied.level);
-    assertEquals(levels(), [1, 1, 1]);
-    cluster.managers.level = 2;
-    await eventually("b1 hears of it", () => cluster.get("b1").broker.level === 2 || null);
-    assertEquals(levels(), [1, 1, 1], "a quiet partition is left alone");
-    // It waits for the homes of groups.
-    await eventually("all replicas have it", async () => {
-      await cluster.deliver(batchOf(1));
-      return levels().join() === "2,2,2" || null;
-    });
-    // A batch that was answered too late may be there twice, so the log says which offsets were taken.
-    const last = await cluster.deliver(batchOf(1));
-    const messages = await eventually("all", () => cluster.messages(cluster.leaders()[0]));
-    const offsets = messages.map((message) => parseInt(message));
-    assertEquals(offsets, Array.from({ length: last + 1 }, (_, at) => at));
-    assertEquals(cluster.get("b3").broker.process.directory.level, 2);
+  await using cluster = await TestBrokers.start(3);
+  await cluster.host("b1", "b2", "b3");
+  await cluster.produce("b1", batchOf(2));
+  const levels = () =>
+    ["b1", "b2", "b3"].map((name) => cluster.partition(name)!.replica.applied.level);
+  assertEquals(levels(), [1, 1, 1]);
+  cluster.managers.level = 2;
+  await eventually("b1 hears of it", () => cluster.get("b1").broker.level === 2 || null);
+  assertEquals(levels(), [1, 1, 1], "a quiet partition is left alone");
+  // It waits for the homes of groups.
+  await eventually("all replicas have it", async () => {
+    await cluster.deliver(batchOf(1));
+    return levels().join() === "2,2,2" || null;
   });
+  // A batch that was answered too late may be there twice, so the log says which offsets were taken.
+  const last = await cluster.deliver(batchOf(1));
+  const messages = await eventually("all", () => cluster.messages(cluster.leaders()[0]));
+  const offsets = messages.map((message) => parseInt(message));
+  assertEquals(offsets, Array.from({ length: last + 1 }, (_, at) => at));
+  assertEquals(cluster.get("b3").broker.process.directory.level, 2);
 });

@@ -16,8 +16,9 @@ import {
   type Method,
 } from "../../../lib/queue/protocol/mod.ts";
 import { homeOf } from "../../../lib/queue/client/homes.ts";
+import { eventually } from "../../real_time.ts";
 import { batchOf } from "../partition/support.ts";
-import { ATTEMPT_MS, codeOf, eventually, TestBrokers } from "./cluster.ts";
+import { ATTEMPT_MS, codeOf, TestBrokers } from "./cluster.ts";
 
 const TARGET = { groupId: "g", epoch: 1 };
 const GROUPS = ["a", "b", "c", "d", "e"];
@@ -85,84 +86,80 @@ async function checkAll(cluster: TestBrokers): Promise<void> {
 }
 
 Deno.test("groups and consumers go on where they were when homes take them over, and after restarts", async () => {
-  const cluster = new TestBrokers();
   // Homes have snapshots before the restart.
-  cluster.segmentBytes = 4_096;
-  await cluster.run(3, async () => {
-    await cluster.host("b1", "b2", "b3");
-    const ask = asker(cluster);
-    await fill(cluster);
-    await checkAll(cluster);
-    // A member commits all the time.
-    const claimant = { group: "busy", generation: 5, member: "m" };
-    await ask(claimMethod, { ...claimant, born: 3 });
-    let committed = 0;
-    let done = false;
-    const busy = (async () => {
-      while (!done) {
-        const { offset } = await ask(commitMethod, { ...claimant, offset: Math.min(9, committed) });
-        assertEquals(offset, Math.min(9, committed));
-        committed += 1;
-      }
-    })();
-    cluster.managers.level = 2;
-    await eventually("b1 hears of it", () => cluster.get("b1").broker.level === 2 || null);
-    await checkAll(cluster);
-    await eventually("the partition has handed all over", () => {
-      const machines = ["b1", "b2", "b3"].map((name) => cluster.partition(name)!.machine);
-      return machines.every(({ positionsLeft }) => positionsLeft === null) || null;
-    });
-    const homes = () => [...cluster.get("b1").broker.hosting.served()].filter(({ home }) => home);
-    const hasSnapshot = () => homes().some(({ replica }) => replica.store.snapshots().length > 0);
-    await eventually("a home has a snapshot", () => hasSnapshot() || null);
-    done = true;
-    await busy;
-    assert(committed > 9);
-    for (const name of ["b1", "b2", "b3"]) await cluster.kill(name);
-    for (const name of ["b1", "b2", "b3"]) cluster.start(name);
-    await cluster.led("b1");
-    await checkAll(cluster);
-    assertEquals((await ask(committedOffsetMethod, { group: "busy", born: 3 })).offset, 9);
-    // Fences hold, whoever claimed where.
-    await ask(claimMethod, { group: "a", born: 3, generation: 6, member: "n" });
-    const [leader] = cluster.leaders();
-    const late = { ...TARGET, group: "a", generation: 5, member: "m", offset: 8 };
-    assertEquals(await codeOf(cluster.call(leader, commitMethod, late)), "fenced");
-    const impossible = { ...late, generation: 6, member: "n", offset: 10 };
-    assertEquals(
-      await codeOf(cluster.call(leader, commitMethod, impossible)),
-      "offset_out_of_range",
-    );
-    const next = await ask(dequeueMethod, { consumer: 1, requestId: "second", turn: 1 });
-    assertEquals(next.offset, 1);
-    assertEquals(await ask(deleteConsumerMethod, { consumer: 2 }), { existed: true });
+  await using cluster = await TestBrokers.start(3, 4_096);
+  await cluster.host("b1", "b2", "b3");
+  const ask = asker(cluster);
+  await fill(cluster);
+  await checkAll(cluster);
+  // A member commits all the time.
+  const claimant = { group: "busy", generation: 5, member: "m" };
+  await ask(claimMethod, { ...claimant, born: 3 });
+  let committed = 0;
+  let done = false;
+  const busy = (async () => {
+    while (!done) {
+      const { offset } = await ask(commitMethod, { ...claimant, offset: Math.min(9, committed) });
+      assertEquals(offset, Math.min(9, committed));
+      committed += 1;
+    }
+  })();
+  cluster.managers.level = 2;
+  await eventually("b1 hears of it", () => cluster.get("b1").broker.level === 2 || null);
+  await checkAll(cluster);
+  await eventually("the partition has handed all over", () => {
+    const machines = ["b1", "b2", "b3"].map((name) => cluster.partition(name)!.machine);
+    return machines.every(({ positionsLeft }) => positionsLeft === null) || null;
   });
+  const homes = () => [...cluster.get("b1").broker.hosting.served()].filter(({ home }) => home);
+  const hasSnapshot = () => homes().some(({ replica }) => replica.store.snapshots().length > 0);
+  await eventually("a home has a snapshot", () => hasSnapshot() || null);
+  done = true;
+  await busy;
+  assert(committed > 9);
+  for (const name of ["b1", "b2", "b3"]) await cluster.kill(name);
+  for (const name of ["b1", "b2", "b3"]) cluster.start(name);
+  await cluster.led("b1");
+  await checkAll(cluster);
+  assertEquals((await ask(committedOffsetMethod, { group: "busy", born: 3 })).offset, 9);
+  // Fences hold, whoever claimed where.
+  await ask(claimMethod, { group: "a", born: 3, generation: 6, member: "n" });
+  const [leader] = cluster.leaders();
+  const late = { ...TARGET, group: "a", generation: 5, member: "m", offset: 8 };
+  assertEquals(await codeOf(cluster.call(leader, commitMethod, late)), "fenced");
+  const impossible = { ...late, generation: 6, member: "n", offset: 10 };
+  assertEquals(
+    await codeOf(cluster.call(leader, commitMethod, impossible)),
+    "offset_out_of_range",
+  );
+  const next = await ask(dequeueMethod, { consumer: 1, requestId: "second", turn: 1 });
+  assertEquals(next.offset, 1);
+  assertEquals(await ask(deleteConsumerMethod, { consumer: 2 }), { existed: true });
 });
 
 Deno.test("homes forget groups that were deleted, and all of a deleted topic", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    cluster.managers.level = 2;
-    await cluster.host("b1");
-    const ask = asker(cluster);
-    await fill(cluster);
-    const { machine } = cluster.partition("b1")!;
-    await eventually("the homes have all", async () => {
-      await cluster.produce("b1", batchOf(1));
-      return machine.positionsLeft === null || null;
-    });
-    await deleteGroup(cluster, "a");
-    cluster.managers.registeredConsumers = 2;
-    const { broker } = cluster.get("b1");
-    const left = () =>
-      [...broker["homes"].kept()].flatMap(({ groups, consumers }) => [
-        ...[...groups].map(([group]) => group),
-        ...consumers,
-      ]);
-    const rest = [1, "b", "c", "d", "e", "kafka"].join();
-    await eventually("a and 2 are gone", () => left().sort().join() === rest || null);
-    assertEquals((await ask(committedOffsetMethod, { group: "a", born: 0 })).offset, null);
-    cluster.managers.wanted.delete("g");
-    cluster.managers.version += 1;
-    await eventually("nothing is left", () => left().length === 0 || null);
+  await using cluster = await TestBrokers.start(1);
+  cluster.managers.level = 2;
+  await cluster.host("b1");
+  const ask = asker(cluster);
+  await fill(cluster);
+  const { machine } = cluster.partition("b1")!;
+  await eventually("the homes have all", async () => {
+    await cluster.produce("b1", batchOf(1));
+    return machine.positionsLeft === null || null;
   });
+  await deleteGroup(cluster, "a");
+  cluster.managers.registeredConsumers = 2;
+  const { broker } = cluster.get("b1");
+  const left = () =>
+    [...broker["homes"].kept()].flatMap(({ groups, consumers }) => [
+      ...[...groups].map(([group]) => group),
+      ...consumers,
+    ]);
+  const rest = [1, "b", "c", "d", "e", "kafka"].join();
+  await eventually("a and 2 are gone", () => left().sort().join() === rest || null);
+  assertEquals((await ask(committedOffsetMethod, { group: "a", born: 0 })).offset, null);
+  cluster.managers.wanted.delete("g");
+  cluster.managers.version += 1;
+  await eventually("nothing is left", () => left().length === 0 || null);
 });

@@ -8,16 +8,15 @@ const PRODUCERS = 4_500;
 const AT_ONCE = 500;
 
 Deno.test("4,500 producers that write to one partition in turns have no message refused", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    for (const sequence of [0, 1]) {
-      for (let from = 0; from < PRODUCERS; from += AT_ONCE) {
-        await Promise.all(Array.from(
-          { length: AT_ONCE },
-          (_, at) => cluster.produce("b1", sentBy(from + at, sequence)),
-        ));
-      }
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  for (const sequence of [0, 1]) {
+    for (let from = 0; from < PRODUCERS; from += AT_ONCE) {
+      await Promise.all(Array.from(
+        { length: AT_ONCE },
+        (_, at) => cluster.produce("b1", sentBy(from + at, sequence)),
+      ));
     }
-    assertEquals(cluster.partition("b1")!.machine.endOffset, 2 * PRODUCERS);
-  });
+  }
+  assertEquals(cluster.partition("b1")!.machine.endOffset, 2 * PRODUCERS);
 });

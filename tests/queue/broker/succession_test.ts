@@ -5,7 +5,8 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import type { TrilogError } from "../../../lib/base/errors.ts";
 import { lostOffsetsMethod, surveyMethod } from "../../../lib/queue/protocol/mod.ts";
-import { codeOf, eventually, TestBrokers } from "./cluster.ts";
+import { eventually } from "../../real_time.ts";
+import { codeOf, TestBrokers } from "./cluster.ts";
 import { sentBy } from "../partition/support.ts";
 
 /** Gives up epoch 1 of `g`: the log of the first of these goes on in epoch 2. */
@@ -39,110 +40,104 @@ async function left(cluster: TestBrokers): Promise<{ ids: string[]; addresses: s
 }
 
 Deno.test("a survivor's log goes on in the next epoch, its offsets above all that were known", async () => {
-  await TestBrokers.with(3, async (cluster) => {
-    const { ids, addresses } = await left(cluster);
-    recover(cluster, 10, ...ids);
-    await inEpoch(cluster, "b1", 2);
-    await cluster.led("b1");
-    await eventually("the gap", () => cluster.partition("b1")?.machine.endOffset === 10 || null);
-    const { ranges } = await cluster.call("b1", lostOffsetsMethod, { groupId: "g", epoch: 2 });
-    assertEquals(ranges, [{ from: 3, to: 10 }]);
-    assertEquals(await codeOf(cluster.fetch("b1", 0)), "unknown_group", "the old epoch is over");
-    assertEquals(await codeOf(cluster.fetch("b1", 0, { epoch: 2 })), "no refusal");
-    // The others return: what they have is set aside, and they learn all of it again.
-    cluster.start("b2", addresses[1]);
-    cluster.start("b3", addresses[2]);
-    for (const name of ["b2", "b3"]) {
-      await inEpoch(cluster, name, 2);
-      await eventually(
-        `${name} has everything`,
-        () => cluster.partition(name)?.machine.endOffset === 10 || null,
-      );
-      assertEquals(setAsides(cluster, name).length, 1);
-    }
-    await eventually("three voters", () => {
-      return cluster.partition("b1")!.replica.raft.membership.voters.length === 3 || null;
-    });
+  await using cluster = await TestBrokers.start(3);
+  const { ids, addresses } = await left(cluster);
+  recover(cluster, 10, ...ids);
+  await inEpoch(cluster, "b1", 2);
+  await cluster.led("b1");
+  await eventually("the gap", () => cluster.partition("b1")?.machine.endOffset === 10 || null);
+  const { ranges } = await cluster.call("b1", lostOffsetsMethod, { groupId: "g", epoch: 2 });
+  assertEquals(ranges, [{ from: 3, to: 10 }]);
+  assertEquals(await codeOf(cluster.fetch("b1", 0)), "unknown_group", "the old epoch is over");
+  assertEquals(await codeOf(cluster.fetch("b1", 0, { epoch: 2 })), "no refusal");
+  // The others return: what they have is set aside, and they learn all of it again.
+  cluster.start("b2", addresses[1]);
+  cluster.start("b3", addresses[2]);
+  for (const name of ["b2", "b3"]) {
+    await inEpoch(cluster, name, 2);
+    await eventually(
+      `${name} has everything`,
+      () => cluster.partition(name)?.machine.endOffset === 10 || null,
+    );
+    assertEquals(setAsides(cluster, name).length, 1);
+  }
+  await eventually("three voters", () => {
+    return cluster.partition("b1")!.replica.raft.membership.voters.length === 3 || null;
   });
 });
 
 Deno.test("a disk that fails while the replica of the old epoch is closed ends the broker", async () => {
-  await TestBrokers.with(3, async (cluster) => {
-    const { ids } = await left(cluster);
-    const running = cluster.get("b1");
-    running.disk.syncsFail = true;
-    recover(cluster, 10, ...ids);
-    const reason = await eventually("the end of b1", () => running.fatal);
-    assertEquals((reason as TrilogError).code, "disk_failed");
-    running.disk.syncsFail = false;
-    running.fatal = null;
-  });
+  await using cluster = await TestBrokers.start(3);
+  const { ids } = await left(cluster);
+  const running = cluster.get("b1");
+  running.disk.syncsFail = true;
+  recover(cluster, 10, ...ids);
+  const reason = await eventually("the end of b1", () => running.fatal);
+  assertEquals((reason as TrilogError).code, "disk_failed");
+  running.disk.syncsFail = false;
+  running.fatal = null;
 });
 
 Deno.test("a replica of the next epoch that cannot be named for want of room takes no part", async () => {
-  await TestBrokers.with(3, async (cluster) => {
-    const { ids } = await left(cluster);
-    const { disk } = cluster.get("b1");
-    disk.fullFor = "identity";
-    recover(cluster, 10, ...ids);
-    await eventually("a second attempt", () => disk.foundFull > 1 || null);
-    assertEquals(cluster.partition("b1"), null);
-    disk.fullFor = "";
-    await inEpoch(cluster, "b1", 2);
-    const { address } = cluster.get("b1").broker;
-    await cluster.kill("b1");
-    cluster.start("b1", address);
-    assertEquals(cluster.hosted("b1")!.notes.epoch, 2);
-  });
+  await using cluster = await TestBrokers.start(3);
+  const { ids } = await left(cluster);
+  const { disk } = cluster.get("b1");
+  disk.fullFor = "identity";
+  recover(cluster, 10, ...ids);
+  await eventually("a second attempt", () => disk.foundFull > 1 || null);
+  assertEquals(cluster.partition("b1"), null);
+  disk.fullFor = "";
+  await inEpoch(cluster, "b1", 2);
+  const { address } = cluster.get("b1").broker;
+  await cluster.kill("b1");
+  cluster.start("b1", address);
+  assertEquals(cluster.hosted("b1")!.notes.epoch, 2);
 });
 
 Deno.test("a log is not copied to a disk that has no room for it", async () => {
-  await TestBrokers.with(3, async (cluster) => {
-    const { ids } = await left(cluster);
-    const { disk } = cluster.get("b1");
-    const { freeBytes } = disk;
-    let asked = 0;
-    disk.freeBytes = () => (asked += 1, 10);
-    recover(cluster, 10, ...ids);
-    await eventually("a second attempt", () => asked > 6 || null);
-    assertEquals(cluster.partition("b1"), null);
-    disk.freeBytes = freeBytes;
-    await inEpoch(cluster, "b1", 2);
-  });
+  await using cluster = await TestBrokers.start(3);
+  const { ids } = await left(cluster);
+  const { disk } = cluster.get("b1");
+  const { freeBytes } = disk;
+  let asked = 0;
+  disk.freeBytes = () => (asked += 1, 10);
+  recover(cluster, 10, ...ids);
+  await eventually("a second attempt", () => asked > 6 || null);
+  assertEquals(cluster.partition("b1"), null);
+  disk.freeBytes = freeBytes;
+  await inEpoch(cluster, "b1", 2);
 });
 
 Deno.test("a survey shows what a replica has although its group has no leader", async () => {
-  await TestBrokers.with(3, async (cluster) => {
-    const { addresses } = await left(cluster);
-    const params = surveyMethod.request.encode({ groupId: "g", epoch: 1 });
-    const options = { deadlineMs: 2_000 };
-    const answer = await cluster.rpc.call(addresses[0], surveyMethod.name, params, options);
-    const { committedOffset, endOffset, lastTerm } = surveyMethod.answer.decode(answer, "survey");
-    assertEquals([committedOffset, endOffset, lastTerm > 0], [3, 3, true]);
-  });
+  await using cluster = await TestBrokers.start(3);
+  const { addresses } = await left(cluster);
+  const params = surveyMethod.request.encode({ groupId: "g", epoch: 1 });
+  const options = { deadlineMs: 2_000 };
+  const answer = await cluster.rpc.call(addresses[0], surveyMethod.name, params, options);
+  const { committedOffset, endOffset, lastTerm } = surveyMethod.answer.decode(answer, "survey");
+  assertEquals([committedOffset, endOffset, lastTerm > 0], [3, 3, true]);
 });
 
 Deno.test("a crash before the copy is whole leaves the old epoch, one after it both: either is finished", async () => {
-  await TestBrokers.with(3, async (cluster) => {
-    const { ids } = await left(cluster);
-    const directory = cluster.directory("b1");
-    const unfinished = join(directory, "groups", "00000009.tmp");
-    const old = join(directory, cluster.hosted("b1")!.directory);
-    await cluster.kill("b1");
-    Deno.mkdirSync(unfinished);
-    cluster.start("b1");
-    assertEquals([existsSync(unfinished), cluster.hosted("b1")!.notes.epoch], [false, 1]);
-    recover(cluster, 5, ...ids);
-    await inEpoch(cluster, "b1", 2);
-    // As if it had died before the old one was set aside.
-    await cluster.kill("b1");
-    const [aside] = setAsides(cluster, "b1");
-    const moved = join(directory, aside, "groups", old.slice(old.lastIndexOf("/") + 1));
-    Deno.renameSync(moved, old);
-    cluster.start("b1");
-    assertEquals(cluster.hosted("b1")!.notes.epoch, 2);
-    assertEquals(existsSync(old), false);
-    await cluster.led("b1");
-    await eventually("the gap", () => cluster.partition("b1")?.machine.endOffset === 5 || null);
-  });
+  await using cluster = await TestBrokers.start(3);
+  const { ids } = await left(cluster);
+  const directory = cluster.directory("b1");
+  const unfinished = join(directory, "groups", "00000009.tmp");
+  const old = join(directory, cluster.hosted("b1")!.directory);
+  await cluster.kill("b1");
+  Deno.mkdirSync(unfinished);
+  cluster.start("b1");
+  assertEquals([existsSync(unfinished), cluster.hosted("b1")!.notes.epoch], [false, 1]);
+  recover(cluster, 5, ...ids);
+  await inEpoch(cluster, "b1", 2);
+  // As if it had died before the old one was set aside.
+  await cluster.kill("b1");
+  const [aside] = setAsides(cluster, "b1");
+  const moved = join(directory, aside, "groups", old.slice(old.lastIndexOf("/") + 1));
+  Deno.renameSync(moved, old);
+  cluster.start("b1");
+  assertEquals(cluster.hosted("b1")!.notes.epoch, 2);
+  assertEquals(existsSync(old), false);
+  await cluster.led("b1");
+  await eventually("the gap", () => cluster.partition("b1")?.machine.endOffset === 5 || null);
 });

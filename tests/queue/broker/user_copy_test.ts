@@ -3,9 +3,7 @@ import { askMethod } from "../../../lib/queue/protocol/calls.ts";
 import { commitMethod, listOffsetsMethod, surveyMethod } from "../../../lib/queue/protocol/mod.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
-import { Prng } from "../../../lib/base/prng.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
-import { newCounters } from "../../../lib/consensus/net/counters.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
 import { userCredential } from "../../../lib/consensus/net/keys.ts";
 import { RpcClient } from "../../../lib/consensus/net/rpc_client.ts";
@@ -16,8 +14,10 @@ import { Access } from "../../../lib/queue/access/access.ts";
 import { UserCopy } from "../../../lib/queue/broker/user_copy.ts";
 import type { Managers } from "../../../lib/queue/client/managers.ts";
 import type { Method } from "../../../lib/queue/protocol/mod.ts";
+import { newClient } from "../../consensus/net/helpers.ts";
+import { eventually } from "../../real_time.ts";
 import { verifiersOf } from "../metadata/fixture.ts";
-import { eventually, TestBrokers } from "./cluster.ts";
+import { TestBrokers } from "./cluster.ts";
 
 const root = {
   name: "root",
@@ -27,38 +27,37 @@ const root = {
 } as const;
 
 Deno.test("a broker serves clients by the newest users, also after a start without managers", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    await cluster.host("b1");
-    const outcome = () =>
-      cluster.call("b1", listOffsetsMethod, {
-        groupId: "g",
-        epoch: 1,
-        at: "latest",
-        timeMs: 0,
-      }).then(() => "served", (thrown) => toTrilogError(thrown).code);
-    const becomes = async (wanted: string) => {
-      await eventually(wanted, async () => await outcome() === wanted || null);
-    };
-    await becomes("served");
-    cluster.managers.users = [root];
-    cluster.managers.usersVersion = 2;
-    await becomes("unauthorized");
-    assertEquals(cluster.get("b1").broker.access.current, true);
-    cluster.managers.silent = true;
-    await cluster.kill("b1");
-    cluster.start("b1");
-    await becomes("unauthorized");
-    assertEquals(
-      cluster.get("b1").broker.access.current,
-      false,
-      "a login may be that of a newer user",
-    );
-    cluster.managers.silent = false;
-    cluster.managers.users = [];
-    cluster.managers.usersVersion = 3;
-    await becomes("served");
-    assertEquals(cluster.get("b1").fatal, null);
-  });
+  await using cluster = await TestBrokers.start(1);
+  await cluster.host("b1");
+  const outcome = () =>
+    cluster.call("b1", listOffsetsMethod, {
+      groupId: "g",
+      epoch: 1,
+      at: "latest",
+      timeMs: 0,
+    }).then(() => "served", (thrown) => toTrilogError(thrown).code);
+  const becomes = async (wanted: string) => {
+    await eventually(wanted, async () => await outcome() === wanted || null);
+  };
+  await becomes("served");
+  cluster.managers.users = [root];
+  cluster.managers.usersVersion = 2;
+  await becomes("unauthorized");
+  assertEquals(cluster.get("b1").broker.access.current, true);
+  cluster.managers.silent = true;
+  await cluster.kill("b1");
+  cluster.start("b1");
+  await becomes("unauthorized");
+  assertEquals(
+    cluster.get("b1").broker.access.current,
+    false,
+    "a login may be that of a newer user",
+  );
+  cluster.managers.silent = false;
+  cluster.managers.users = [];
+  cluster.managers.usersVersion = 3;
+  await becomes("served");
+  assertEquals(cluster.get("b1").fatal, null);
 });
 
 Deno.test("after a start a broker soon knows that its stored users are the newest", async () => {
@@ -76,73 +75,62 @@ Deno.test("after a start a broker soon knows that its stored users are the newes
 });
 
 Deno.test("a user that logs in does what its rights allow, until they are revoked", async () => {
-  await TestBrokers.with(1, async (cluster) => {
-    const salt = () => new Uint8Array(16).fill(7);
-    const alice = {
-      name: "alice",
-      verifiers: verifiersOfPassword("secret!!", salt),
-      createdAtMs: 1,
-    };
-    const grant = { right: "consume", topics: "g*" } as const;
-    cluster.managers.users = [root, { ...alice, grants: [grant] }];
-    cluster.managers.usersVersion = 2;
-    await cluster.host("b1");
-    const clientOf = (password: string) =>
-      new RpcClient({
-        policy: clientPolicy("test", userCredential("alice", password)),
-        clock: systemClock,
-        random: new Prng(1),
-        counters: newCounters(),
-      });
-    const client = clientOf("secret!!");
-    const thief = clientOf("Secret!!");
-    const outcome = async <Request>(
-      rpc: RpcClient,
-      method: Method<Request, unknown>,
-      request: Request,
-    ) => {
-      const { address } = cluster.get("b1").broker;
-      const options = { deadlineMs: 5_000 };
-      try {
-        await rpc.call(address, method.name, method.request.encode(request), options);
-        return "served";
-      } catch (thrown) {
-        return toTrilogError(thrown).code;
-      }
-    };
-    const { broker } = cluster.get("b1");
-    serveRaftView(
-      broker.process,
-      () => "words",
-      (caller, group) => broker.mayReadLog(caller, group),
-    );
-    const words = async () => {
-      const request = { group: "g@1", after: 0 };
-      const view = await askMethod(client, broker.address, raftViewMethod, request, 5_000);
-      return new Set(view!.entries.map(({ text }) => text));
-    };
-    const target = { groupId: "g", epoch: 1 };
-    const end = { ...target, at: "latest", timeMs: 0 } as const;
-    const commit = { ...target, group: "g", generation: 1, member: "m", offset: 0 };
+  await using cluster = await TestBrokers.start(1);
+  const salt = () => new Uint8Array(16).fill(7);
+  const alice = {
+    name: "alice",
+    verifiers: verifiersOfPassword("secret!!", salt),
+    createdAtMs: 1,
+  };
+  const grant = { right: "consume", topics: "g*" } as const;
+  cluster.managers.users = [root, { ...alice, grants: [grant] }];
+  cluster.managers.usersVersion = 2;
+  await cluster.host("b1");
+  const clientOf = (password: string) =>
+    newClient({ policy: clientPolicy("test", userCredential("alice", password)) });
+  using client = clientOf("secret!!");
+  using thief = clientOf("Secret!!");
+  const outcome = async <Request>(
+    rpc: RpcClient,
+    method: Method<Request, unknown>,
+    request: Request,
+  ) => {
+    const { address } = cluster.get("b1").broker;
+    const options = { deadlineMs: 5_000 };
     try {
-      await eventually(
-        "the users",
-        async () => await outcome(client, listOffsetsMethod, end) === "served" || null,
-      );
-      assertEquals(await outcome(client, commitMethod, commit), "fenced", "allowed, not claimed");
-      assertEquals(await outcome(client, surveyMethod, target), "not_authorized");
-      assertEquals(await outcome(thief, listOffsetsMethod, end), "unauthorized");
-      assertEquals((await words()).has("words"), true);
-      cluster.managers.users = [root, { ...alice, grants: [] }];
-      cluster.managers.usersVersion = 3;
-      await eventually(
-        "the revocation",
-        async () => await outcome(client, listOffsetsMethod, end) === "not_authorized" || null,
-      );
-      assertEquals((await words()).has("words"), false);
-    } finally {
-      client.close();
-      thief.close();
+      await rpc.call(address, method.name, method.request.encode(request), options);
+      return "served";
+    } catch (thrown) {
+      return toTrilogError(thrown).code;
     }
-  });
+  };
+  const { broker } = cluster.get("b1");
+  serveRaftView(
+    broker.process,
+    () => "words",
+    (caller, group) => broker.mayReadLog(caller, group),
+  );
+  const words = async () => {
+    const request = { group: "g@1", after: 0 };
+    const view = await askMethod(client, broker.address, raftViewMethod, request, 5_000);
+    return new Set(view!.entries.map(({ text }) => text));
+  };
+  const target = { groupId: "g", epoch: 1 };
+  const end = { ...target, at: "latest", timeMs: 0 } as const;
+  const commit = { ...target, group: "g", generation: 1, member: "m", offset: 0 };
+  await eventually(
+    "the users",
+    async () => await outcome(client, listOffsetsMethod, end) === "served" || null,
+  );
+  assertEquals(await outcome(client, commitMethod, commit), "fenced", "allowed, not claimed");
+  assertEquals(await outcome(client, surveyMethod, target), "not_authorized");
+  assertEquals(await outcome(thief, listOffsetsMethod, end), "unauthorized");
+  assertEquals((await words()).has("words"), true);
+  cluster.managers.users = [root, { ...alice, grants: [] }];
+  cluster.managers.usersVersion = 3;
+  await eventually(
+    "the revocation",
+    async () => await outcome(client, listOffsetsMethod, end) === "not_authorized" || null,
+  );
+  assertEquals((await words()).has("words"), false);
 });

@@ -12,15 +12,13 @@ const UNKNOWN = "f".repeat(32);
 async function withTopic(
   test: (client: RawKafkaClient, topicId: string, world: KafkaWorld) => Promise<void>,
 ): Promise<void> {
-  await KafkaWorld.with(1, async (world) => {
-    const replicas = world.brokers.ids("b1");
-    world.brokers.managers.want("p/7/0", { topic: "t", replicas, founders: replicas });
-    await world.brokers.led("b1", "p/7/0");
-    await world.client("b1", async (client) => {
-      const { topics } = await client.ask("Metadata", 13, { topics: [{ name: "t" }] });
-      await test(client, topics[0].topicId, world);
-    });
-  });
+  await using world = await KafkaWorld.start(1);
+  const replicas = world.brokers.ids("b1");
+  world.brokers.managers.want("p/7/0", { topic: "t", replicas, founders: replicas });
+  await world.brokers.led("b1", "p/7/0");
+  using client = await world.client("b1");
+  const { topics } = await client.ask("Metadata", 13, { topics: [{ name: "t" }] });
+  await test(client, topics[0].topicId, world);
 }
 
 async function produce(client: RawKafkaClient, topicIds: string[], batches: Uint8Array[]) {

@@ -20,16 +20,12 @@ export class RawKafkaClient {
     this.reader = new FrameReader(socket, new Uint8Array(0));
   }
 
-  static async with(
-    address: string,
-    use: (client: RawKafkaClient) => Promise<void>,
-  ): Promise<void> {
-    const client = new RawKafkaClient(await connectTcp(address));
-    try {
-      await use(client);
-    } finally {
-      client.socket.close();
-    }
+  static async connect(address: string): Promise<RawKafkaClient> {
+    return new RawKafkaClient(await connectTcp(address));
+  }
+
+  [Symbol.dispose](): void {
+    this.socket.close();
   }
 
   /** Sends a request; returns what reads its response. */

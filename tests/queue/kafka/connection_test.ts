@@ -7,7 +7,7 @@ import { ProduceOrder } from "../../../lib/queue/kafka/produce_order.ts";
 import { UnreadAnswers } from "../../../lib/queue/kafka/unread_answers.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { heldMemory } from "../../memory.ts";
-import { eventually } from "../broker/cluster.ts";
+import { eventually } from "../../real_time.ts";
 import { PEER } from "./peer.ts";
 
 const NEVER = new Promise<never>(() => {});

@@ -4,8 +4,8 @@ import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { openHomesMethod } from "../../../lib/queue/protocol/mod.ts";
+import { eventually } from "../../real_time.ts";
 import { WholeCluster } from "../access/whole_cluster.ts";
-import { eventually } from "../broker/cluster.ts";
 import { RawKafkaClient } from "./client.ts";
 import { subscription } from "./groups/fixture.ts";
 
@@ -101,65 +101,64 @@ async function stateOf(client: RawKafkaClient): Promise<string> {
 }
 
 Deno.test("a Kafka client's transaction with partitions and offsets of a group", async () => {
-  await WholeCluster.with(async (cluster) => {
-    const broker = cluster.leader();
-    assert(broker !== undefined);
-    await cluster.ask("root", openHomesMethod, { topics: [name] });
-    await RawKafkaClient.with(broker.address, async (client) => {
-      await logIn(client);
-      const first = await Producer.begin(client);
-      assertEquals(await stateOf(client), "Empty");
-      assertEquals(await first.end(true), invalidTransactionState);
-      assertEquals(await first.addPartition(), none);
-      assertEquals(await first.commitOffset(5), [none, none]);
-      assertEquals(await stateOf(client), "Ongoing");
-      assertEquals(await offset(client, true), [unstableOffsetCommit, -1]);
-      assertEquals(await offset(client, false), [none, -1]);
-      assertEquals(await first.end(true), none);
-      const stable = async () => {
-        const [errorCode, found] = await offset(client, true);
-        return errorCode === none ? found : null;
-      };
-      assertEquals(await eventually("the offset is stable", stable), 5);
-      assertEquals(await epochOf(client), 3, "the leader's epoch is kept with it");
-      for (const epoch of [4, -1]) {
-        assertEquals([await commitAlone(client, epoch), await epochOf(client)], [none, epoch]);
-      }
+  await using cluster = await WholeCluster.start();
+  const broker = cluster.leader();
+  assert(broker !== undefined);
+  await cluster.ask("root", openHomesMethod, { topics: [name] });
+  using client = await RawKafkaClient.connect(broker.address);
+  await logIn(client);
+  const first = await Producer.begin(client);
+  assertEquals(await stateOf(client), "Empty");
+  assertEquals(await first.end(true), invalidTransactionState);
+  assertEquals(await first.addPartition(), none);
+  assertEquals(await first.commitOffset(5), [none, none]);
+  assertEquals(await stateOf(client), "Ongoing");
+  assertEquals(await offset(client, true), [unstableOffsetCommit, -1]);
+  assertEquals(await offset(client, false), [none, -1]);
+  assertEquals(await first.end(true), none);
+  const stable = async () => {
+    const [errorCode, found] = await offset(client, true);
+    return errorCode === none ? found : null;
+  };
+  assertEquals(await eventually("the offset is stable", stable), 5);
+  assertEquals(await epochOf(client), 3, "the leader's epoch is kept with it");
+  for (const epoch of [4, -1]) {
+    assertEquals([await commitAlone(client, epoch), await epochOf(client)], [none, epoch]);
+  }
 
-      assertEquals(await first.addPartition(), none);
-      assertEquals(await first.commitOffset(9), [none, none]);
-      const second = await Producer.begin(client);
-      assertEquals(await first.end(true), producerFenced);
-      assertEquals(await eventually("the offset is stable", stable), 5, "it was aborted");
-      assertEquals(await second.addPartition(), none);
-      const { errorCode } = await client.ask("JoinGroup", 3, {
-        groupId,
-        sessionTimeoutMs: 60_000,
-        memberId: "",
-        protocolType: "consumer",
-        protocols: [{ name: "range", metadata: subscription(name) }],
-      });
-      assertEquals(errorCode, none);
-      // Earlier clients do not say which member they are.
-      assertEquals(await second.commitOffset(7, 2), [none, none]);
-      assertEquals(await second.end(true), none);
-
-      const listed = (transactionalIdPattern: string | null) =>
-        Promise.all(cluster.brokers.map(async ({ address }) => {
-          const ids: string[] = [];
-          await RawKafkaClient.with(address, async (client) => {
-            await logIn(client);
-            const request = { stateFilters: [], producerIdFilters: [], transactionalIdPattern };
-            const { transactionStates } = await client.ask("ListTransactions", 2, request);
-            ids.push(...transactionStates.map(({ transactionalId }) => transactionalId));
-          });
-          return ids;
-        }));
-      assertEquals((await listed(null)).flat(), [id], "one broker lists it");
-      assertEquals([(await listed(`${id[0]}.*`)).flat(), (await listed("no.*")).flat()], [
-        [id],
-        [],
-      ]);
-    });
+  assertEquals(await first.addPartition(), none);
+  assertEquals(await first.commitOffset(9), [none, none]);
+  const second = await Producer.begin(client);
+  assertEquals(await first.end(true), producerFenced);
+  assertEquals(await eventually("the offset is stable", stable), 5, "it was aborted");
+  assertEquals(await second.addPartition(), none);
+  const { errorCode } = await client.ask("JoinGroup", 3, {
+    groupId,
+    sessionTimeoutMs: 60_000,
+    memberId: "",
+    protocolType: "consumer",
+    protocols: [{ name: "range", metadata: subscription(name) }],
   });
+  assertEquals(errorCode, none);
+  // Earlier clients do not say which member they are.
+  assertEquals(await second.commitOffset(7, 2), [none, none]);
+  assertEquals(await second.end(true), none);
+
+  const listed = (transactionalIdPattern: string | null) =>
+    Promise.all(cluster.brokers.map(async ({ address }) => {
+      const ids: string[] = [];
+      {
+        using client = await RawKafkaClient.connect(address);
+        await logIn(client);
+        const request = { stateFilters: [], producerIdFilters: [], transactionalIdPattern };
+        const { transactionStates } = await client.ask("ListTransactions", 2, request);
+        ids.push(...transactionStates.map(({ transactionalId }) => transactionalId));
+      }
+      return ids;
+    }));
+  assertEquals((await listed(null)).flat(), [id], "one broker lists it");
+  assertEquals([(await listed(`${id[0]}.*`)).flat(), (await listed("no.*")).flat()], [
+    [id],
+    [],
+  ]);
 });

@@ -5,16 +5,14 @@ import { apis } from "../../../lib/queue/kafka/messages/mod.ts";
 import { KafkaWorld } from "./world.ts";
 
 Deno.test("a broker that has just started offers what the cluster's level has", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    world.level = 1;
-    world.onLevelAsked = () =>
-      queueMicrotask(() => {
-        world.level = 2;
-        world.levelHeard.resolve();
-      });
-    await world.client("b1", async (client) => {
-      const { apiKeys } = await client.ask("ApiVersions", 0, {});
-      assert(apiKeys.some(({ apiKey }) => apiKey === apis.EndTxn.key));
+  await using world = await KafkaWorld.start(1);
+  world.level = 1;
+  world.onLevelAsked = () =>
+    queueMicrotask(() => {
+      world.level = 2;
+      world.levelHeard.resolve();
     });
-  });
+  using client = await world.client("b1");
+  const { apiKeys } = await client.ask("ApiVersions", 0, {});
+  assert(apiKeys.some(({ apiKey }) => apiKey === apis.EndTxn.key));
 });

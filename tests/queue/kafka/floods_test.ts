@@ -12,11 +12,11 @@ import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { writeRequest } from "../../../lib/queue/kafka/frames.ts";
 import { initProducerIdHandler } from "../../../lib/queue/kafka/transactions.ts";
 import { heldMemory } from "../../memory.ts";
-import { eventually } from "../broker/cluster.ts";
 import { verifiersOf } from "../metadata/fixture.ts";
 import { batchOf } from "../partition/support.ts";
 import { KafkaWorld } from "./world.ts";
 import { processorMs } from "../../processor_time.ts";
+import { eventually } from "../../real_time.ts";
 
 async function connect(address: string): Promise<Deno.TcpConn> {
   const [hostname, port] = address.split(":");
@@ -54,133 +54,131 @@ async function flood(world: KafkaWorld, bytes: Uint8Array): Promise<void> {
     () => (count - closed) * length <= limits.clientsBufferBytes * 17 / 16 || null,
   );
   assert(closed < count, "those that hold little stay");
-  await world.client("b1", async (client) => {
+  {
+    using client = await world.client("b1");
     assertEquals((await client.ask("ApiVersions", 0, {})).errorCode, 0);
-  });
+  }
   for (const socket of sockets) socket.close();
 }
 
 Deno.test("attack: Kafka clients with unfinished requests fill the memory of a broker", async () => {
-  await KafkaWorld.with(1, (world) => flood(world, unfinished(limits.kafkaRequestBytes)));
+  await using world = await KafkaWorld.start(1);
+  await flood(world, unfinished(limits.kafkaRequestBytes));
 });
 
 Deno.test("attack: Kafka clients with requests behind one that waits fill the memory of a broker", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    const partition = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 };
-    const waits = writeRequest("Fetch", { version: 11, correlationId: 1, clientId: null }, {
-      maxWaitMs: 60_000,
-      minBytes: 1,
-      maxBytes: 1_000,
-      isolationLevel: 0,
-      topics: [{ topic: "g", partitions: [partition] }],
-    });
-    const large = unfinished(limits.kafkaRequestBytes);
-    // Five bytes complete it.
-    await flood(world, concatBytes([waits, large, new Uint8Array(5)]));
+  await using world = await KafkaWorld.start(1);
+  const partition = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 };
+  const waits = writeRequest("Fetch", { version: 11, correlationId: 1, clientId: null }, {
+    maxWaitMs: 60_000,
+    minBytes: 1,
+    maxBytes: 1_000,
+    isolationLevel: 0,
+    topics: [{ topic: "g", partitions: [partition] }],
   });
+  const large = unfinished(limits.kafkaRequestBytes);
+  // Five bytes complete it.
+  await flood(world, concatBytes([waits, large, new Uint8Array(5)]));
 });
 
 Deno.test("attack: Kafka clients that have not logged in send large requests", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    const user = { name: "root", verifiers: verifiersOf(1), createdAtMs: 1 };
-    world.brokers.managers.users = [{ ...user, grants: [{ right: "admin", topics: "*" }] }];
-    world.brokers.managers.usersVersion = 2;
-    const { broker } = world.brokers.get("b1");
-    await eventually("the users", () => broker.access.required || null);
-    const socket = await connect(broker.address);
-    await send(socket, unfinished(limits.kafkaLoginBytes + 5).subarray(0, 8));
-    assertEquals(await socket.read(new Uint8Array(1)), null);
-    socket.close();
-  });
+  await using world = await KafkaWorld.start(1);
+  const user = { name: "root", verifiers: verifiersOf(1), createdAtMs: 1 };
+  world.brokers.managers.users = [{ ...user, grants: [{ right: "admin", topics: "*" }] }];
+  world.brokers.managers.usersVersion = 2;
+  const { broker } = world.brokers.get("b1");
+  await eventually("the users", () => broker.access.required || null);
+  const socket = await connect(broker.address);
+  await send(socket, unfinished(limits.kafkaLoginBytes + 5).subarray(0, 8));
+  assertEquals(await socket.read(new Uint8Array(1)), null);
+  socket.close();
 });
 
 /** Produces so many messages of the largest size. */
 async function fill(world: KafkaWorld, count: number): Promise<void> {
-  await world.client("b1", async (client) => {
-    for (let at = 0; at < count; at += 1) {
-      const builder = new BatchBuilder();
-      builder.add(null, new Uint8Array(limits.messageBytes - 1), 1_000);
-      const partitionData = [{ index: 0, records: [builder.finish()] }];
-      const topicData = [{ name: "g", partitionData }];
-      await client.ask("Produce", 7, { acks: -1, timeoutMs: 5_000, topicData });
-    }
-  });
+  using client = await world.client("b1");
+  for (let at = 0; at < count; at += 1) {
+    const builder = new BatchBuilder();
+    builder.add(null, new Uint8Array(limits.messageBytes - 1), 1_000);
+    const partitionData = [{ index: 0, records: [builder.finish()] }];
+    const topicData = [{ name: "g", partitionData }];
+    await client.ask("Produce", 7, { acks: -1, timeoutMs: 5_000, topicData });
+  }
 }
 
 Deno.test("attack: Kafka clients that wait for more than there is fill the memory of a broker", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    await fill(world, 3);
-    const most = 2 ** 30;
-    const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: most }];
-    const request = (maxWaitMs: number) => ({
-      maxWaitMs,
-      minBytes: most,
-      maxBytes: most,
-      isolationLevel: 0,
-      topics: [{ topic: "g", partitions }],
-    });
-    const { address } = world.brokers.get("b1").broker;
-    const header = { version: 11, correlationId: 1, clientId: null };
-    const sockets: Deno.TcpConn[] = [];
-    for (let at = 0; at < 250; at += 1) {
-      sockets.push(await connect(address));
-      await send(sockets[at], writeRequest("Fetch", header, request(60_000)));
-    }
-    await world.client("b1", async (client) => {
-      const { responses: [{ partitions: [{ records }] }] } = await client.ask(
-        "Fetch",
-        11,
-        request(200),
-      );
-      assert(records!.length > 2 * limits.messageBytes, "all that there is, when the time is over");
-    });
-    await eventually(
-      "they hold little",
-      () => heldMemory().buffersBytes < 500 * 1024 * 1024 || null,
-    );
-    for (const socket of sockets) socket.close();
+  await using world = await KafkaWorld.start(1);
+  await fill(world, 3);
+  const most = 2 ** 30;
+  const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: most }];
+  const request = (maxWaitMs: number) => ({
+    maxWaitMs,
+    minBytes: most,
+    maxBytes: most,
+    isolationLevel: 0,
+    topics: [{ topic: "g", partitions }],
   });
+  const { address } = world.brokers.get("b1").broker;
+  const header = { version: 11, correlationId: 1, clientId: null };
+  const sockets: Deno.TcpConn[] = [];
+  for (let at = 0; at < 250; at += 1) {
+    sockets.push(await connect(address));
+    await send(sockets[at], writeRequest("Fetch", header, request(60_000)));
+  }
+  {
+    using client = await world.client("b1");
+    const { responses: [{ partitions: [{ records }] }] } = await client.ask(
+      "Fetch",
+      11,
+      request(200),
+    );
+    assert(records!.length > 2 * limits.messageBytes, "all that there is, when the time is over");
+  }
+  await eventually(
+    "they hold little",
+    () => heldMemory().buffersBytes < 500 * 1024 * 1024 || null,
+  );
+  for (const socket of sockets) socket.close();
 });
 
 Deno.test("attack: Kafka clients that read no answers fill the memory of a broker", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    const { address } = world.brokers.get("b1").broker;
-    const header = { version: 11, correlationId: 1, clientId: null };
-    await fill(world, 10);
-    const most = limits.peerFrameBytes;
-    const request = writeRequest("Fetch", header, {
-      maxWaitMs: 0,
-      minBytes: 1,
-      maxBytes: 2 * most,
-      isolationLevel: 0,
-      topics: [{
-        topic: "g",
-        partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 2 * most }],
-      }],
-    });
-    const sockets: Deno.TcpConn[] = [];
-    const answerBytes = async () => {
-      const socket = await connect(address);
-      sockets.push(socket);
-      await send(socket, request);
-      const length = new Uint8Array(4);
-      assertEquals(await socket.read(length), 4);
-      return viewOf(length).getUint32(0);
-    };
-    assert(await answerBytes() > 2 * limits.messageBytes);
-    // The system takes some megabytes of each connection; the rest waits in the broker.
-    for (let at = 0; at < 20; at += 1) {
-      const socket = await connect(address);
-      sockets.push(socket);
-      for (let count = 0; count < 8; count += 1) await send(socket, request);
-    }
-    // From now on a client gets one batch at a time, which it can still read.
-    await eventually("small answers", async () => {
-      const bytes = await answerBytes();
-      return (bytes > limits.messageBytes && bytes < 1.5 * limits.messageBytes) || null;
-    });
-    for (const socket of sockets) socket.close();
+  await using world = await KafkaWorld.start(1);
+  const { address } = world.brokers.get("b1").broker;
+  const header = { version: 11, correlationId: 1, clientId: null };
+  await fill(world, 10);
+  const most = limits.peerFrameBytes;
+  const request = writeRequest("Fetch", header, {
+    maxWaitMs: 0,
+    minBytes: 1,
+    maxBytes: 2 * most,
+    isolationLevel: 0,
+    topics: [{
+      topic: "g",
+      partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 2 * most }],
+    }],
   });
+  const sockets: Deno.TcpConn[] = [];
+  const answerBytes = async () => {
+    const socket = await connect(address);
+    sockets.push(socket);
+    await send(socket, request);
+    const length = new Uint8Array(4);
+    assertEquals(await socket.read(length), 4);
+    return viewOf(length).getUint32(0);
+  };
+  assert(await answerBytes() > 2 * limits.messageBytes);
+  // The system takes some megabytes of each connection; the rest waits in the broker.
+  for (let at = 0; at < 20; at += 1) {
+    const socket = await connect(address);
+    sockets.push(socket);
+    for (let count = 0; count < 8; count += 1) await send(socket, request);
+  }
+  // From now on a client gets one batch at a time, which it can still read.
+  await eventually("small answers", async () => {
+    const bytes = await answerBytes();
+    return (bytes > limits.messageBytes && bytes < 1.5 * limits.messageBytes) || null;
+  });
+  for (const socket of sockets) socket.close();
 });
 
 /** Runs a request; fails where other work had to wait for most of its time. */
@@ -200,70 +198,62 @@ async function leavesTurns<T>(request: () => Promise<T>): Promise<T> {
 }
 
 Deno.test("attack: one request has a broker look up dozens of times at once", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    await world.client("b1", async (client) => {
-      const records = [batchOf(9_000, {}, 5_000)];
-      const topicData = [{ name: "g", partitionData: [{ index: 0, records }] }];
-      await client.ask("Produce", 7, { acks: -1, timeoutMs: 5_000, topicData });
-      const partitions = Array.from({ length: 60 }, () => ({
-        partitionIndex: 0,
-        timestamp: 13_000,
-      }));
-      const request = { topics: [{ name: "g", partitions }] };
-      const { topics } = await leavesTurns(() => client.ask("ListOffsets", 4, request));
-      assert(topics[0].partitions.every(({ offset }) => offset === 8_000));
-    });
-  });
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const records = [batchOf(9_000, {}, 5_000)];
+  const topicData = [{ name: "g", partitionData: [{ index: 0, records }] }];
+  await client.ask("Produce", 7, { acks: -1, timeoutMs: 5_000, topicData });
+  const partitions = Array.from({ length: 60 }, () => ({
+    partitionIndex: 0,
+    timestamp: 13_000,
+  }));
+  const request = { topics: [{ name: "g", partitions }] };
+  const { topics } = await leavesTurns(() => client.ask("ListOffsets", 4, request));
+  assert(topics[0].partitions.every(({ offset }) => offset === 8_000));
 });
 
 Deno.test("attack: one request has hundreds of batches that are small and take long", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    await world.client("b1", async (client) => {
-      const builder = new BatchBuilder();
-      builder.add(null, new Uint8Array(limits.messageBytes - 1), 1_000);
-      const records = [builder.finish({ compression: "zstd" }).slice()];
-      const partitionData = Array.from({ length: 200 }, () => ({ index: 0, records }));
-      const topicData = [{ name: "g", partitionData }];
-      const request = { acks: -1, timeoutMs: 5_000, topicData };
-      const { responses } = await leavesTurns(() => client.ask("Produce", 7, request));
-      const offsets = responses[0].partitionResponses.map(({ baseOffset }) => baseOffset);
-      assertEquals(offsets, Array.from({ length: 200 }, (_, at) => at));
-    });
-  });
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const builder = new BatchBuilder();
+  builder.add(null, new Uint8Array(limits.messageBytes - 1), 1_000);
+  const records = [builder.finish({ compression: "zstd" }).slice()];
+  const partitionData = Array.from({ length: 200 }, () => ({ index: 0, records }));
+  const topicData = [{ name: "g", partitionData }];
+  const request = { acks: -1, timeoutMs: 5_000, topicData };
+  const { responses } = await leavesTurns(() => client.ask("Produce", 7, request));
+  const offsets = responses[0].partitionResponses.map(({ baseOffset }) => baseOffset);
+  assertEquals(offsets, Array.from({ length: 200 }, (_, at) => at));
 });
 
 Deno.test("attack: one request asks for thousands of partitions that do not exist", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    await world.client("b1", async (client) => {
-      const partitions = Array.from({ length: 10_000 }, (_, at) => ({
-        partition: at + 1,
-        fetchOffset: 0,
-        partitionMaxBytes: 1_000,
-      }));
-      const topics = [{ topic: "g", partitions }];
-      const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1_000, isolationLevel: 0, topics };
-      const { responses } = await leavesTurns(() => client.ask("Fetch", 11, request));
-      assert(responses[0].partitions.every(({ errorCode }) => errorCode === 6));
-    });
-  });
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const partitions = Array.from({ length: 10_000 }, (_, at) => ({
+    partition: at + 1,
+    fetchOffset: 0,
+    partitionMaxBytes: 1_000,
+  }));
+  const topics = [{ topic: "g", partitions }];
+  const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1_000, isolationLevel: 0, topics };
+  const { responses } = await leavesTurns(() => client.ask("Fetch", 11, request));
+  assert(responses[0].partitions.every(({ errorCode }) => errorCode === 6));
 });
 
 Deno.test("attack: a partition that is fetched thousands of times in one request", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    await world.client("b1", async (client) => {
-      const partition = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 };
-      const partitions = Array.from({ length: 5_000 }, () => partition);
-      const { responses } = await client.ask("Fetch", 11, {
-        maxWaitMs: 60_000,
-        minBytes: 1,
-        maxBytes: 1_000,
-        isolationLevel: 0,
-        topics: [{ topic: "g", partitions }],
-      });
-      const codes = responses[0].partitions.map(({ errorCode }) => errorCode);
-      assertEquals([...new Set(codes)], [0, 42]);
-    });
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const partition = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 };
+  const partitions = Array.from({ length: 5_000 }, () => partition);
+  const { responses } = await client.ask("Fetch", 11, {
+    maxWaitMs: 60_000,
+    minBytes: 1,
+    maxBytes: 1_000,
+    isolationLevel: 0,
+    topics: [{ topic: "g", partitions }],
   });
+  const codes = responses[0].partitions.map(({ errorCode }) => errorCode);
+  assertEquals([...new Set(codes)], [0, 42]);
 });
 
 Deno.test("attack: Kafka clients that ask for transactions fill the log of a broker", async () => {

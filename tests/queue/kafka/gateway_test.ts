@@ -8,10 +8,10 @@ import { batchesIn, recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { clientToken } from "../../../lib/consensus/net/keys.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { writeRequest } from "../../../lib/queue/kafka/frames.ts";
+import { eventually } from "../../real_time.ts";
 import { largeBatch, lineOf } from "../batch/large_batch.ts";
 import { fromBase64 } from "../batch/support.ts";
 import { batchOf, batchOfBytes, sentBy } from "../partition/support.ts";
-import { eventually } from "../broker/cluster.ts";
 import { verifiersOf } from "../metadata/fixture.ts";
 import type { Asked, RawKafkaClient } from "./client.ts";
 import { KafkaWorld } from "./world.ts";
@@ -85,401 +85,370 @@ const VERSIONS: Readonly<Record<number, readonly [from: number, to: number]>> = 
 };
 
 Deno.test("a broker offers the versions that clients need, and no others", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      const { apiKeys } = await client.ask("ApiVersions", 3, {});
-      const offered = apiKeys.map(({ apiKey, minVersion, maxVersion }) => {
-        return [apiKey, [minVersion, maxVersion]];
-      });
-      assertEquals(Object.fromEntries(offered), VERSIONS);
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const { apiKeys } = await client.ask("ApiVersions", 3, {});
+  const offered = apiKeys.map(({ apiKey, minVersion, maxVersion }) => {
+    return [apiKey, [minVersion, maxVersion]];
+  });
+  assertEquals(Object.fromEntries(offered), VERSIONS);
 });
 
 Deno.test("batches pass through: only the offset and the leader's epoch are set", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      const batches = [batchOf(3), batchOf(2)];
-      assertEquals(await produce(client, batches[0]), [kafkaError.none, 0]);
-      assertEquals(await produce(client, batches[1], 1), [kafkaError.none, 3]);
-      const fetched = await fetch(client, 0);
-      assertEquals([fetched.from, fetched.highWatermark], [[0, 3], 5]);
-      const { term } = world.brokers.partition("b1")!.replica.raft;
-      fetched.batches.forEach((batch, at) => {
-        assertEquals(readBatchHeader(batch).leaderEpoch, term);
-        assertEquals(batch.subarray(16), batches[at].subarray(16));
-      });
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const batches = [batchOf(3), batchOf(2)];
+  assertEquals(await produce(client, batches[0]), [kafkaError.none, 0]);
+  assertEquals(await produce(client, batches[1], 1), [kafkaError.none, 3]);
+  const fetched = await fetch(client, 0);
+  assertEquals([fetched.from, fetched.highWatermark], [[0, 3], 5]);
+  const { term } = world.brokers.partition("b1")!.replica.raft;
+  fetched.batches.forEach((batch, at) => {
+    assertEquals(readBatchHeader(batch).leaderEpoch, term);
+    assertEquals(batch.subarray(16), batches[at].subarray(16));
+  });
 });
 
 Deno.test("a fetch returns the batch that holds its offset, and the first one whole", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      for (const count of [3, 2, 4]) await produce(client, batchOf(count));
-      assertEquals((await fetch(client, 4)).from, [3, 5]);
-      assertEquals((await fetch(client, 0, { partitionMaxBytes: 1 })).from, [0]);
-      assertEquals((await fetch(client, 0, { maxBytes: 1 })).from, [0]);
-      assertEquals((await fetch(client, 9)).from, []);
-      assertEquals((await fetch(client, 10)).errorCode, kafkaError.offsetOutOfRange);
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  for (const count of [3, 2, 4]) await produce(client, batchOf(count));
+  assertEquals((await fetch(client, 4)).from, [3, 5]);
+  assertEquals((await fetch(client, 0, { partitionMaxBytes: 1 })).from, [0]);
+  assertEquals((await fetch(client, 0, { maxBytes: 1 })).from, [0]);
+  assertEquals((await fetch(client, 9)).from, []);
+  assertEquals((await fetch(client, 10)).errorCode, kafkaError.offsetOutOfRange);
 });
 
 Deno.test("a fetch at the end waits for the next message", async () => {
-  await KafkaWorld.with(
-    1,
-    (world) =>
-      world.client("b1", (consumer) =>
-        world.client("b1", async (producer) => {
-          const waiting = fetch(consumer, 0, { maxWaitMs: 20_000 });
-          await produce(producer, batchOf(1));
-          assertEquals((await waiting).from, [0]);
-        })),
-  );
+  await using world = await KafkaWorld.start(1);
+  using consumer = await world.client("b1");
+  using producer = await world.client("b1");
+  const waiting = fetch(consumer, 0, { maxWaitMs: 20_000 });
+  await produce(producer, batchOf(1));
+  assertEquals((await waiting).from, [0]);
 });
 
 Deno.test("a fetch waits until there is as much as it wants, or its time is over", async () => {
-  await KafkaWorld.with(
-    1,
-    (world) =>
-      world.client("b1", (consumer) =>
-        world.client("b1", async (producer) => {
-          await produce(producer, batchOf(1));
-          assertEquals((await fetch(consumer, 0, { minBytes: 1_000, maxWaitMs: 50 })).from, [0]);
-          const waiting = fetch(consumer, 0, { minBytes: 1_000, maxWaitMs: 20_000 });
-          await produce(producer, batchOf(1));
-          await produce(producer, batchOfBytes(1_000));
-          assertEquals((await waiting).from, [0, 1, 2]);
-        })),
-  );
+  await using world = await KafkaWorld.start(1);
+  using consumer = await world.client("b1");
+  using producer = await world.client("b1");
+  await produce(producer, batchOf(1));
+  assertEquals((await fetch(consumer, 0, { minBytes: 1_000, maxWaitMs: 50 })).from, [0]);
+  const waiting = fetch(consumer, 0, { minBytes: 1_000, maxWaitMs: 20_000 });
+  await produce(producer, batchOf(1));
+  await produce(producer, batchOfBytes(1_000));
+  assertEquals((await waiting).from, [0, 1, 2]);
 });
 
 Deno.test("a fetch session is refused: each fetch names its partitions", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1, isolationLevel: 0, topics: [] };
-      const codeOf = async (sessionId: number, sessionEpoch: number) =>
-        (await client.ask("Fetch", 7, { ...request, sessionId, sessionEpoch })).errorCode;
-      assertEquals(await codeOf(5, 1), kafkaError.fetchSessionIdNotFound);
-      assertEquals(await codeOf(5, 0), kafkaError.none, "a new one in its place");
-      assertEquals(await codeOf(5, -1), kafkaError.none, "it ends");
-      assertEquals(await codeOf(-1, -1), kafkaError.none, "none, as kafka-go says it");
-      assertEquals((await client.ask("Fetch", 7, request)).sessionId, 0);
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1, isolationLevel: 0, topics: [] };
+  const codeOf = async (sessionId: number, sessionEpoch: number) =>
+    (await client.ask("Fetch", 7, { ...request, sessionId, sessionEpoch })).errorCode;
+  assertEquals(await codeOf(5, 1), kafkaError.fetchSessionIdNotFound);
+  assertEquals(await codeOf(5, 0), kafkaError.none, "a new one in its place");
+  assertEquals(await codeOf(5, -1), kafkaError.none, "it ends");
+  assertEquals(await codeOf(-1, -1), kafkaError.none, "none, as kafka-go says it");
+  assertEquals((await client.ask("Fetch", 7, request)).sessionId, 0);
 });
 
 Deno.test("retries of an idempotent producer are recognised, gaps are refused", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      const made = await client.ask("InitProducerId", 1, {
-        transactionalId: null,
-        transactionTimeoutMs: 0,
-      });
-      assertEquals([made.errorCode, made.producerEpoch], [kafkaError.none, 0]);
-      // A producer that the partition has forgotten goes on with any number.
-      assertEquals(await produce(client, sentBy(made.producerId, 40, 2)), [kafkaError.none, 0]);
-      assertEquals(await produce(client, sentBy(made.producerId, 42)), [kafkaError.none, 2]);
-      assertEquals(await produce(client, sentBy(made.producerId, 40, 2)), [kafkaError.none, 0]);
-      assertEquals(
-        await produce(client, sentBy(made.producerId, 44)),
-        [kafkaError.outOfOrderSequenceNumber, -1],
-      );
-      const transactional = await client.ask("InitProducerId", 0, {
-        transactionalId: "t",
-        transactionTimeoutMs: 0,
-      });
-      assertEquals(transactional.errorCode, kafkaError.invalidTransactionTimeout);
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const made = await client.ask("InitProducerId", 1, {
+    transactionalId: null,
+    transactionTimeoutMs: 0,
+  });
+  assertEquals([made.errorCode, made.producerEpoch], [kafkaError.none, 0]);
+  // A producer that the partition has forgotten goes on with any number.
+  assertEquals(await produce(client, sentBy(made.producerId, 40, 2)), [kafkaError.none, 0]);
+  assertEquals(await produce(client, sentBy(made.producerId, 42)), [kafkaError.none, 2]);
+  assertEquals(await produce(client, sentBy(made.producerId, 40, 2)), [kafkaError.none, 0]);
+  assertEquals(
+    await produce(client, sentBy(made.producerId, 44)),
+    [kafkaError.outOfOrderSequenceNumber, -1],
+  );
+  const transactional = await client.ask("InitProducerId", 0, {
+    transactionalId: "t",
+    transactionTimeoutMs: 0,
+  });
+  assertEquals(transactional.errorCode, kafkaError.invalidTransactionTimeout);
 });
 
 Deno.test("many requests of a connection are under way at once, and answered in order", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      const reads = [];
-      for (let sequence = 0; sequence < 20; sequence += 1) {
-        reads.push(await client.send("Produce", 7, produceRequest(sentBy(PRODUCER, sequence))));
-        // Without a response, these two leave no gap.
-        await client.send("Produce", 7, produceRequest(batchOf(1), 0));
-      }
-      const metadata = await client.send("ApiVersions", 0, {});
-      const offsets = [];
-      for (const read of reads) {
-        const { responses } = await read();
-        const [{ errorCode, baseOffset }] = responses[0].partitionResponses;
-        offsets.push(errorCode === kafkaError.none ? baseOffset : -errorCode);
-      }
-      assertEquals(offsets, Array.from({ length: 20 }, (_, at) => 2 * at));
-      assertEquals((await metadata()).errorCode, kafkaError.none);
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const reads = [];
+  for (let sequence = 0; sequence < 20; sequence += 1) {
+    reads.push(await client.send("Produce", 7, produceRequest(sentBy(PRODUCER, sequence))));
+    // Without a response, these two leave no gap.
+    await client.send("Produce", 7, produceRequest(batchOf(1), 0));
+  }
+  const metadata = await client.send("ApiVersions", 0, {});
+  const offsets = [];
+  for (const read of reads) {
+    const { responses } = await read();
+    const [{ errorCode, baseOffset }] = responses[0].partitionResponses;
+    offsets.push(errorCode === kafkaError.none ? baseOffset : -errorCode);
+  }
+  assertEquals(offsets, Array.from({ length: 20 }, (_, at) => 2 * at));
+  assertEquals((await metadata()).errorCode, kafkaError.none);
 });
 
 Deno.test("what cannot be taken is refused with the code that clients expect", async () => {
-  await KafkaWorld.with(2, async (world) => {
-    await world.client("b1", async (client) => {
-      assertEquals(await produce(client, batchOf(1), 2), [kafkaError.invalidRequiredAcks, -1]);
-      const broken = batchOf(1);
-      broken[broken.length - 1] ^= 1;
-      assertEquals(await produce(client, broken), [kafkaError.corruptMessage, -1]);
-      const large = new Uint8Array(1_200_000).fill(BATCH_MAGIC);
-      assertEquals(await produce(client, large), [kafkaError.messageTooLarge, -1]);
-    });
-    await world.client("b2", async (client) => {
-      assertEquals(await produce(client, batchOf(1)), [kafkaError.notLeaderOrFollower, -1]);
-      assertEquals((await fetch(client, 0)).errorCode, kafkaError.notLeaderOrFollower);
-    });
-  });
+  await using world = await KafkaWorld.start(2);
+  {
+    using client = await world.client("b1");
+    assertEquals(await produce(client, batchOf(1), 2), [kafkaError.invalidRequiredAcks, -1]);
+    const broken = batchOf(1);
+    broken[broken.length - 1] ^= 1;
+    assertEquals(await produce(client, broken), [kafkaError.corruptMessage, -1]);
+    const large = new Uint8Array(1_200_000).fill(BATCH_MAGIC);
+    assertEquals(await produce(client, large), [kafkaError.messageTooLarge, -1]);
+  }
+  using client = await world.client("b2");
+  assertEquals(await produce(client, batchOf(1)), [kafkaError.notLeaderOrFollower, -1]);
+  assertEquals((await fetch(client, 0)).errorCode, kafkaError.notLeaderOrFollower);
 });
 
 Deno.test("a request with large batches for many partitions is taken in one by one", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      const large = batchOfBytes(1_000_000);
-      const request = (acks: number): Asked<"Produce"> => ({
-        acks,
-        timeoutMs: 1_000,
-        topicData: [
-          { name: "g", partitionData: Array(5).fill({ index: 0, records: [large] }) },
-          { name: "g", partitionData: [{ index: 0, records: [large, large, large, large] }] },
-          { name: "none", partitionData: [{ index: 7, records: [batchOf(1)] }] },
-        ],
-      });
-      const outcomes = async (version: number) => {
-        const { responses } = await client.ask("Produce", version, request(-1));
-        return responses.map(({ name, partitionResponses }) => [
-          name,
-          ...partitionResponses.map(({ errorCode, baseOffset }) => errorCode || baseOffset),
-        ]);
-      };
-      const { messageTooLarge, notLeaderOrFollower } = kafkaError;
-      const refused = [["g", messageTooLarge], ["none", notLeaderOrFollower]];
-      assertEquals(await outcomes(7), [["g", 0, 1, 2, 3, 4], ...refused]);
-      await client.write(
-        writeRequest("Produce", { version: 7, correlationId: 0, clientId: null }, request(0)),
-      );
-      assertEquals(await outcomes(2), [["g", 10, 11, 12, 13, 14], ...refused]);
-      assertEquals(await outcomes(12), [["g", 15, 16, 17, 18, 19], ...refused]);
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const large = batchOfBytes(1_000_000);
+  const request = (acks: number): Asked<"Produce"> => ({
+    acks,
+    timeoutMs: 1_000,
+    topicData: [
+      { name: "g", partitionData: Array(5).fill({ index: 0, records: [large] }) },
+      { name: "g", partitionData: [{ index: 0, records: [large, large, large, large] }] },
+      { name: "none", partitionData: [{ index: 7, records: [batchOf(1)] }] },
+    ],
+  });
+  const outcomes = async (version: number) => {
+    const { responses } = await client.ask("Produce", version, request(-1));
+    return responses.map(({ name, partitionResponses }) => [
+      name,
+      ...partitionResponses.map(({ errorCode, baseOffset }) => errorCode || baseOffset),
+    ]);
+  };
+  const { messageTooLarge, notLeaderOrFollower } = kafkaError;
+  const refused = [["g", messageTooLarge], ["none", notLeaderOrFollower]];
+  assertEquals(await outcomes(7), [["g", 0, 1, 2, 3, 4], ...refused]);
+  await client.write(
+    writeRequest("Produce", { version: 7, correlationId: 0, clientId: null }, request(0)),
+  );
+  assertEquals(await outcomes(2), [["g", 10, 11, 12, 13, 14], ...refused]);
+  assertEquals(await outcomes(12), [["g", 15, 16, 17, 18, 19], ...refused]);
 });
 
 Deno.test("a batch that is large when unpacked is stored as several, in the order of requests", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      const count = 4_000;
-      const large = largeBatch(count, "gzip");
-      const reads = [];
-      for (const batch of [batchOf(1), large, batchOf(2), large, batchOf(3)]) {
-        reads.push(await client.send("Produce", 7, produceRequest(batch)));
-      }
-      const answers = [];
-      for (const read of reads) {
-        const [{ errorCode, baseOffset }] = (await read()).responses[0].partitionResponses;
-        answers.push([errorCode, baseOffset]);
-      }
-      const offsets = [0, 1, count + 1, count + 3, 2 * count + 3];
-      assertEquals(answers, offsets.map((offset) => [kafkaError.none, offset]));
-      const { batches: [last] } = await fetch(client, 2 * count + 2);
-      assertEquals(displayText([...recordsOf(last)].at(-1)!.value!), lineOf(count - 1));
-      const numbered = largeBatch(count, "gzip", PRODUCER);
-      assertEquals(await produce(client, numbered), [kafkaError.messageTooLarge, -1]);
-      await client.send("Produce", 7, produceRequest(large, 0));
-      assertEquals(await produce(client, batchOf(1)), [kafkaError.none, 3 * count + 6]);
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const count = 4_000;
+  const large = largeBatch(count, "gzip");
+  const reads = [];
+  for (const batch of [batchOf(1), large, batchOf(2), large, batchOf(3)]) {
+    reads.push(await client.send("Produce", 7, produceRequest(batch)));
+  }
+  const answers = [];
+  for (const read of reads) {
+    const [{ errorCode, baseOffset }] = (await read()).responses[0].partitionResponses;
+    answers.push([errorCode, baseOffset]);
+  }
+  const offsets = [0, 1, count + 1, count + 3, 2 * count + 3];
+  assertEquals(answers, offsets.map((offset) => [kafkaError.none, offset]));
+  const { batches: [last] } = await fetch(client, 2 * count + 2);
+  assertEquals(displayText([...recordsOf(last)].at(-1)!.value!), lineOf(count - 1));
+  const numbered = largeBatch(count, "gzip", PRODUCER);
+  assertEquals(await produce(client, numbered), [kafkaError.messageTooLarge, -1]);
+  await client.send("Produce", 7, produceRequest(large, 0));
+  assertEquals(await produce(client, batchOf(1)), [kafkaError.none, 3 * count + 6]);
 });
 
 Deno.test("a large batch is given up when its client leaves, unless that wants no answer", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    const count = 4_000;
-    const large = largeBatch(count, "gzip");
-    const header = { version: 7, correlationId: 1, clientId: null };
-    for (const acks of [-1, 0]) {
-      await world.client(
-        "b1",
-        (client) => client.write(writeRequest("Produce", header, produceRequest(large, acks))),
-      );
-    }
-    const { machine } = world.brokers.partition("b1")!;
-    await eventually("the second batch", () => machine.endOffset > 0 || null);
-    await world.client("b1", async (client) => {
-      assertEquals(await produce(client, batchOf(1)), [kafkaError.none, count]);
-    });
-  });
+  await using world = await KafkaWorld.start(1);
+  const count = 4_000;
+  const large = largeBatch(count, "gzip");
+  const header = { version: 7, correlationId: 1, clientId: null };
+  for (const acks of [-1, 0]) {
+    using client = await world.client("b1");
+    await client.write(writeRequest("Produce", header, produceRequest(large, acks)));
+  }
+  const { machine } = world.brokers.partition("b1")!;
+  await eventually("the second batch", () => machine.endOffset > 0 || null);
+  using client = await world.client("b1");
+  assertEquals(await produce(client, batchOf(1)), [kafkaError.none, count]);
 });
 
 Deno.test("the token for clients is the password of the user token", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    world.brokers.managers.users = [root];
-    world.brokers.managers.usersVersion = 2;
-    const { access } = world.brokers.get("b1").broker;
-    await eventually("the users", () => access.required || null);
-    const logIn = async (client: RawKafkaClient, password: string) => {
-      await client.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
-      const authBytes = utf8(`\0token\0${password}`);
-      return (await client.ask("SaslAuthenticate", 1, { authBytes })).errorCode;
-    };
-    await world.client("b1", async (client) => {
-      assertEquals(await logIn(client, "guess"), kafkaError.saslAuthenticationFailed);
-      assertEquals(await logIn(client, clientToken("")), kafkaError.none);
-      assertEquals(await produce(client, batchOf(1)), [kafkaError.none, 0]);
-    });
-  });
+  await using world = await KafkaWorld.start(1);
+  world.brokers.managers.users = [root];
+  world.brokers.managers.usersVersion = 2;
+  const { access } = world.brokers.get("b1").broker;
+  await eventually("the users", () => access.required || null);
+  const logIn = async (client: RawKafkaClient, password: string) => {
+    await client.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
+    const authBytes = utf8(`\0token\0${password}`);
+    return (await client.ask("SaslAuthenticate", 1, { authBytes })).errorCode;
+  };
+  using client = await world.client("b1");
+  assertEquals(await logIn(client, "guess"), kafkaError.saslAuthenticationFailed);
+  assertEquals(await logIn(client, clientToken("")), kafkaError.none);
+  assertEquals(await produce(client, batchOf(1)), [kafkaError.none, 0]);
 });
 
 Deno.test("offsets are found by place, by time and by the epoch of a leader", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      await produce(client, batchOf(3, {}, 5_000));
-      await produce(client, batchOf(3, {}, 7_000));
-      await produce(client, batchOf(1, {}, 6_000));
-      const look = async (timestamp: number, version = 4) => {
-        const partitions = [{ partitionIndex: 0, timestamp }];
-        const { topics } = await client.ask("ListOffsets", version, {
-          topics: [{ name: "g", partitions }],
-        });
-        const [found] = topics[0].partitions;
-        return version === 0 ? found.oldStyleOffsets : [found.offset, found.timestamp];
-      };
-      assertEquals(await look(-1), [7, -1]);
-      assertEquals(await look(-2), [0, -1]);
-      assertEquals(await look(-3), [5, 7_002]);
-      assertEquals(await look(5_001), [1, 5_001]);
-      assertEquals(await look(6_500), [3, 7_000]);
-      assertEquals(await look(9_000), [-1, -1]);
-      assertEquals(await look(-1, 0), [7]);
-      const { term } = world.brokers.partition("b1")!.replica.raft;
-      const endOf = async (leaderEpoch: number) => {
-        const partitions = [{ partition: 0, leaderEpoch }];
-        const { topics } = await client.ask("OffsetForLeaderEpoch", 3, {
-          topics: [{ topic: "g", partitions }],
-        });
-        return [topics[0].partitions[0].leaderEpoch, topics[0].partitions[0].endOffset];
-      };
-      assertEquals(await endOf(term), [term, 7]);
-      assertEquals(await endOf(0), [0, 0]);
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  await produce(client, batchOf(3, {}, 5_000));
+  await produce(client, batchOf(3, {}, 7_000));
+  await produce(client, batchOf(1, {}, 6_000));
+  const look = async (timestamp: number, version = 4) => {
+    const partitions = [{ partitionIndex: 0, timestamp }];
+    const { topics } = await client.ask("ListOffsets", version, {
+      topics: [{ name: "g", partitions }],
+    });
+    const [found] = topics[0].partitions;
+    return version === 0 ? found.oldStyleOffsets : [found.offset, found.timestamp];
+  };
+  assertEquals(await look(-1), [7, -1]);
+  assertEquals(await look(-2), [0, -1]);
+  assertEquals(await look(-3), [5, 7_002]);
+  assertEquals(await look(5_001), [1, 5_001]);
+  assertEquals(await look(6_500), [3, 7_000]);
+  assertEquals(await look(9_000), [-1, -1]);
+  assertEquals(await look(-1, 0), [7]);
+  const { term } = world.brokers.partition("b1")!.replica.raft;
+  const endOf = async (leaderEpoch: number) => {
+    const partitions = [{ partition: 0, leaderEpoch }];
+    const { topics } = await client.ask("OffsetForLeaderEpoch", 3, {
+      topics: [{ topic: "g", partitions }],
+    });
+    return [topics[0].partitions[0].leaderEpoch, topics[0].partitions[0].endOffset];
+  };
+  assertEquals(await endOf(term), [term, 7]);
+  assertEquals(await endOf(0), [0, 0]);
 });
 
 Deno.test("message sets of old producers are stored as record batches", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      for (const [at, { set, compression }] of recorded.old.entries()) {
-        const records = [fromBase64(set)];
-        const topicData = [{ name: "g", partitionData: [{ index: 0, records }] }];
-        const request = { acks: 1, timeoutMs: 1_000, topicData };
-        const { responses } = await client.ask("Produce", 2, request);
-        assertEquals(responses[0].partitionResponses[0].baseOffset, 3 * at);
-        const { batches: [batch] } = await fetch(client, 3 * at);
-        assertEquals(readBatchHeader(batch).compression, compression);
-      }
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  for (const [at, { set, compression }] of recorded.old.entries()) {
+    const records = [fromBase64(set)];
+    const topicData = [{ name: "g", partitionData: [{ index: 0, records }] }];
+    const request = { acks: 1, timeoutMs: 1_000, topicData };
+    const { responses } = await client.ask("Produce", 2, request);
+    assertEquals(responses[0].partitionResponses[0].baseOffset, 3 * at);
+    const { batches: [batch] } = await fetch(client, 3 * at);
+    assertEquals(readBatchHeader(batch).compression, compression);
+  }
 });
 
 Deno.test("records are deleted up to an offset, batch by batch", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      for (const count of [3, 2, 4]) await produce(client, batchOf(count));
-      const deleteBefore = async (offset: number) => {
-        const topics = [{ name: "g", partitions: [{ partitionIndex: 0, offset }] }];
-        const response = await client.ask("DeleteRecords", 1, { topics, timeoutMs: 1_000 });
-        const [{ errorCode, lowWatermark }] = response.topics[0].partitions;
-        return errorCode === kafkaError.none ? lowWatermark : -errorCode;
-      };
-      assertEquals(await deleteBefore(4), 3);
-      assertEquals((await fetch(client, 0)).errorCode, kafkaError.offsetOutOfRange);
-      assertEquals((await fetch(client, 3)).from, [3, 5]);
-      assertEquals(await deleteBefore(10), -kafkaError.offsetOutOfRange);
-      assertEquals(await deleteBefore(-1), 9);
-      assertEquals((await fetch(client, 9)).from, []);
-      assertEquals(world.noted, [
-        "anonymous: delete messages of g/0 before offset 3: done",
-        "anonymous: delete messages of g/0 before offset 9: done",
-      ]);
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  for (const count of [3, 2, 4]) await produce(client, batchOf(count));
+  const deleteBefore = async (offset: number) => {
+    const topics = [{ name: "g", partitions: [{ partitionIndex: 0, offset }] }];
+    const response = await client.ask("DeleteRecords", 1, { topics, timeoutMs: 1_000 });
+    const [{ errorCode, lowWatermark }] = response.topics[0].partitions;
+    return errorCode === kafkaError.none ? lowWatermark : -errorCode;
+  };
+  assertEquals(await deleteBefore(4), 3);
+  assertEquals((await fetch(client, 0)).errorCode, kafkaError.offsetOutOfRange);
+  assertEquals((await fetch(client, 3)).from, [3, 5]);
+  assertEquals(await deleteBefore(10), -kafkaError.offsetOutOfRange);
+  assertEquals(await deleteBefore(-1), 9);
+  assertEquals((await fetch(client, 9)).from, []);
+  assertEquals(world.noted, [
+    "anonymous: delete messages of g/0 before offset 3: done",
+    "anonymous: delete messages of g/0 before offset 9: done",
+  ]);
 });
 
 Deno.test("metadata names brokers by number, and a leader for every partition", async () => {
-  await KafkaWorld.with(2, (world) =>
-    world.client("b2", async (client) => {
-      const all = await client.ask("Metadata", 0, { topics: [] });
-      assertEquals(all.brokers.map(({ nodeId }) => nodeId), [1, 2]);
-      assertEquals(all.brokers.every(({ host, port }) => host === "127.0.0.1" && port > 0), true);
-      assertEquals(all.topics.map(({ name }) => name), ["g"]);
-      const [partition] = all.topics[0].partitions;
-      assertEquals([partition.leaderId, partition.isrNodes], [1, [1, 2]]);
-      assertEquals((await client.ask("Metadata", 8, { topics: [] })).topics, []);
-      assertEquals((await client.ask("Metadata", 8, { topics: null })).topics.length, 1);
-      assertEquals((await client.ask("Metadata", 8, { topics: null })).controllerId, 2);
-    }));
+  await using world = await KafkaWorld.start(2);
+  using client = await world.client("b2");
+  const all = await client.ask("Metadata", 0, { topics: [] });
+  assertEquals(all.brokers.map(({ nodeId }) => nodeId), [1, 2]);
+  assertEquals(all.brokers.every(({ host, port }) => host === "127.0.0.1" && port > 0), true);
+  assertEquals(all.topics.map(({ name }) => name), ["g"]);
+  const [partition] = all.topics[0].partitions;
+  assertEquals([partition.leaderId, partition.isrNodes], [1, [1, 2]]);
+  assertEquals((await client.ask("Metadata", 8, { topics: [] })).topics, []);
+  assertEquals((await client.ask("Metadata", 8, { topics: null })).topics.length, 1);
+  assertEquals((await client.ask("Metadata", 8, { topics: null })).controllerId, 2);
 });
 
 Deno.test("metadata does not name a leader to which the connections have just broken", async () => {
-  await KafkaWorld.with(2, (world) =>
-    world.client("b2", async (client) => {
-      const leader = async () => {
-        const { topics } = await client.ask("Metadata", 8, { topics: null });
-        return topics[0].partitions[0].leaderId;
-      };
-      const { raft } = world.brokers.partition("b1")!.replica;
-      world.reported = { leader: world.brokers.id("b1"), leaderTerm: raft.term };
-      assertEquals(await leader(), 1);
-      world.lost = world.brokers.ids("b1");
-      assertEquals(await leader(), 2, "the broker that answers");
-      world.lost = [];
-      assertEquals(await leader(), 1);
-    }));
+  await using world = await KafkaWorld.start(2);
+  using client = await world.client("b2");
+  const leader = async () => {
+    const { topics } = await client.ask("Metadata", 8, { topics: null });
+    return topics[0].partitions[0].leaderId;
+  };
+  const { raft } = world.brokers.partition("b1")!.replica;
+  world.reported = { leader: world.brokers.id("b1"), leaderTerm: raft.term };
+  assertEquals(await leader(), 1);
+  world.lost = world.brokers.ids("b1");
+  assertEquals(await leader(), 2, "the broker that answers");
+  world.lost = [];
+  assertEquals(await leader(), 1);
 });
 
 Deno.test("while no manager answers, clients learn of the cluster without waiting for one", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      const topicsNow = async () =>
-        (await client.ask("Metadata", 8, { topics: null })).topics.map(({ name }) => name);
-      assertEquals(await topicsNow(), ["g"]);
-      world.managers = "refuse";
-      assertEquals(await topicsNow(), ["g"]);
-      world.managers = "hang";
-      assertEquals([await topicsNow(), await topicsNow()], [["g"], ["g"]]);
-    }));
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      const codes = async (name: string) =>
-        (await client.ask("Metadata", 8, { topics: [{ name }], allowAutoTopicCreation: true }))
-          .topics.map(({ errorCode }) => errorCode);
-      assertEquals(await codes("g"), [kafkaError.none]);
-      world.managers = "refuse";
-      assertEquals(await codes("g"), [kafkaError.none]);
-      world.managers = "answer";
-      assertEquals(await codes("g"), [kafkaError.none]);
-      assertEquals(await codes("later"), [kafkaError.none], "what is new is asked for");
-    }));
+  {
+    await using world = await KafkaWorld.start(1);
+    using client = await world.client("b1");
+    const topicsNow = async () =>
+      (await client.ask("Metadata", 8, { topics: null })).topics.map(({ name }) => name);
+    assertEquals(await topicsNow(), ["g"]);
+    world.managers = "refuse";
+    assertEquals(await topicsNow(), ["g"]);
+    world.managers = "hang";
+    assertEquals([await topicsNow(), await topicsNow()], [["g"], ["g"]]);
+  }
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const codes = async (name: string) =>
+    (await client.ask("Metadata", 8, { topics: [{ name }], allowAutoTopicCreation: true }))
+      .topics.map(({ errorCode }) => errorCode);
+  assertEquals(await codes("g"), [kafkaError.none]);
+  world.managers = "refuse";
+  assertEquals(await codes("g"), [kafkaError.none]);
+  world.managers = "answer";
+  assertEquals(await codes("g"), [kafkaError.none]);
+  assertEquals(await codes("later"), [kafkaError.none], "what is new is asked for");
 });
 
 Deno.test("a client that breaks the protocol loses its connection, and no one else does", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (sound) => {
-      const broken = [
-        [0, 0, 0, 8, 0, 99, 0, 0, 0, 0, 0, 1], // an api that does not exist
-        [0, 0, 0, 10, 0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xff], // a request that ends too early
-        [0, 0xff, 0xff, 0xff, 0, 3, 0, 8], // a length beyond the limit
-        [0, 0xff, 0xff, 0xff, 0, 0, 0, 14], // the same of a version that is not spoken
-        [0, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 0, 0, 0, 0]
-          .concat([0x7f, 0xff, 0xff, 0xff]), // more topics than there can be
-      ];
-      for (const bytes of broken) {
-        await world.client("b1", async (client) => {
-          await client.write(Uint8Array.from(bytes));
-          assertEquals(await client.read(), null);
-        });
-      }
-      assertEquals(await produce(sound, batchOf(1)), [kafkaError.none, 0]);
-    }));
+  await using world = await KafkaWorld.start(1);
+  using sound = await world.client("b1");
+  const broken = [
+    [0, 0, 0, 8, 0, 99, 0, 0, 0, 0, 0, 1], // an api that does not exist
+    [0, 0, 0, 10, 0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xff], // a request that ends too early
+    [0, 0xff, 0xff, 0xff, 0, 3, 0, 8], // a length beyond the limit
+    [0, 0xff, 0xff, 0xff, 0, 0, 0, 14], // the same of a version that is not spoken
+    [0, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 0, 0, 0, 0]
+      .concat([0x7f, 0xff, 0xff, 0xff]), // more topics than there can be
+  ];
+  for (const bytes of broken) {
+    using client = await world.client("b1");
+    await client.write(Uint8Array.from(bytes));
+    assertEquals(await client.read(), null);
+  }
+  assertEquals(await produce(sound, batchOf(1)), [kafkaError.none, 0]);
 });
 
 Deno.test("a batch of many messages is one entry, whatever its size", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      const builder = new BatchBuilder();
-      for (let at = 0; at < 900; at += 1) builder.add(null, new Uint8Array(1_000).fill(at), at);
-      const batch = builder.finish({});
-      assertEquals(await produce(client, batch), [kafkaError.none, 0]);
-      const fetched = await fetch(client, 899, { partitionMaxBytes: 10 });
-      assertEquals(fetched.batches[0].subarray(16), batch.subarray(16));
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const builder = new BatchBuilder();
+  for (let at = 0; at < 900; at += 1) builder.add(null, new Uint8Array(1_000).fill(at), at);
+  const batch = builder.finish({});
+  assertEquals(await produce(client, batch), [kafkaError.none, 0]);
+  const fetched = await fetch(client, 899, { partitionMaxBytes: 10 });
+  assertEquals(fetched.batches[0].subarray(16), batch.subarray(16));
 });

@@ -1,51 +1,50 @@
 /** kafkajs on a whole cluster: it names no member of its group where it commits in transactions. */
 
 import { assertEquals } from "@std/assert";
+import { eventually } from "../../real_time.ts";
 // @ts-types="kafkajs/types/index.d.ts"
 import kafkajs from "kafkajs/index.js";
 import { WholeCluster } from "../access/whole_cluster.ts";
-import { eventually } from "../broker/cluster.ts";
 
 const { Kafka, logLevel } = kafkajs;
 
 Deno.test("kafkajs copies messages in transactions, with the offsets of its group", async () => {
-  await WholeCluster.with(async (cluster) => {
-    const sasl = { mechanism: "plain", username: "root", password: "root" } as const;
-    const brokers = cluster.brokers.map(({ address }) => address);
-    const kafka = new Kafka({ clientId: "test", brokers, logLevel: logLevel.NOTHING, sasl });
-    const producer = kafka.producer({ transactionalId: "copier", maxInFlightRequests: 1 });
-    const consumer = kafka.consumer({ groupId: "copiers" });
-    const reader = kafka.consumer({ groupId: "readers" });
-    const copies: string[] = [];
-    let tries = 0;
-    try {
-      await producer.connect();
-      const messages = [1, 2, 3].map((value) => ({ value: `${value}` }));
-      await producer.send({ topic: "orders", messages });
-      await consumer.subscribe({ topic: "orders", fromBeginning: true });
-      await consumer.run({
-        autoCommit: false,
-        async eachMessage({ topic, partition, message: { value, offset } }) {
-          const transaction = await producer.transaction();
-          await transaction.send({ topic: "copies", messages: [{ value }] });
-          const partitions = [{ partition, offset: `${Number(offset) + 1}` }];
-          const topics = [{ topic, partitions }];
-          await transaction.sendOffsets({ consumerGroupId: "copiers", topics });
-          // The second message is given up at first, and comes again.
-          const isGivenUp = ++tries === 2;
-          await (isGivenUp ? transaction.abort() : transaction.commit());
-          if (isGivenUp) consumer.seek({ topic, partition, offset });
-        },
-      });
-      await eventually("all are copied", () => tries >= 4 || null);
-      await reader.subscribe({ topic: "copies", fromBeginning: true });
-      await reader.run({
-        eachMessage: ({ message }) => Promise.resolve(void copies.push(`${message.value}`)),
-      });
-      await eventually("the copies are read", () => copies.length >= 3 || null);
-      assertEquals(copies.sort(), ["1", "2", "3"]);
-    } finally {
-      await Promise.all([producer, consumer, reader].map((client) => client.disconnect()));
-    }
-  });
+  await using cluster = await WholeCluster.start();
+  const sasl = { mechanism: "plain", username: "root", password: "root" } as const;
+  const brokers = cluster.brokers.map(({ address }) => address);
+  const kafka = new Kafka({ clientId: "test", brokers, logLevel: logLevel.NOTHING, sasl });
+  const producer = kafka.producer({ transactionalId: "copier", maxInFlightRequests: 1 });
+  const consumer = kafka.consumer({ groupId: "copiers" });
+  const reader = kafka.consumer({ groupId: "readers" });
+  const copies: string[] = [];
+  let tries = 0;
+  try {
+    await producer.connect();
+    const messages = [1, 2, 3].map((value) => ({ value: `${value}` }));
+    await producer.send({ topic: "orders", messages });
+    await consumer.subscribe({ topic: "orders", fromBeginning: true });
+    await consumer.run({
+      autoCommit: false,
+      async eachMessage({ topic, partition, message: { value, offset } }) {
+        const transaction = await producer.transaction();
+        await transaction.send({ topic: "copies", messages: [{ value }] });
+        const partitions = [{ partition, offset: `${Number(offset) + 1}` }];
+        const topics = [{ topic, partitions }];
+        await transaction.sendOffsets({ consumerGroupId: "copiers", topics });
+        // The second message is given up at first, and comes again.
+        const isGivenUp = ++tries === 2;
+        await (isGivenUp ? transaction.abort() : transaction.commit());
+        if (isGivenUp) consumer.seek({ topic, partition, offset });
+      },
+    });
+    await eventually("all are copied", () => tries >= 4 || null);
+    await reader.subscribe({ topic: "copies", fromBeginning: true });
+    await reader.run({
+      eachMessage: ({ message }) => Promise.resolve(void copies.push(`${message.value}`)),
+    });
+    await eventually("the copies are read", () => copies.length >= 3 || null);
+    assertEquals(copies.sort(), ["1", "2", "3"]);
+  } finally {
+    await Promise.all([producer, consumer, reader].map((client) => client.disconnect()));
+  }
 });

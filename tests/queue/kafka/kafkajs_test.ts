@@ -9,20 +9,19 @@ import { KafkaWorld } from "./world.ts";
 const { CompressionTypes, Kafka, logLevel } = kafkajs;
 
 Deno.test("kafkajs sends 3 MB of lines at once, compressed", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    const brokers = [world.brokers.get("b1").broker.address];
-    const once = { retry: { retries: 0 }, connectionTimeout: 30_000 };
-    const kafka = new Kafka({ clientId: "test", brokers, logLevel: logLevel.NOTHING, ...once });
-    const producer = kafka.producer();
-    await producer.connect();
-    try {
-      const lines = Array.from({ length: 4_000 }, (_, at) => lineOf(at));
-      const messages = lines.map((value) => ({ value }));
-      await producer.send({ topic: "g", compression: CompressionTypes.GZIP, messages });
-      const stored = await world.brokers.messages("b1");
-      assertEquals(stored, lines.map((line, at) => `${at}:${line}`));
-    } finally {
-      await producer.disconnect();
-    }
-  });
+  await using world = await KafkaWorld.start(1);
+  const brokers = [world.brokers.get("b1").broker.address];
+  const once = { retry: { retries: 0 }, connectionTimeout: 30_000 };
+  const kafka = new Kafka({ clientId: "test", brokers, logLevel: logLevel.NOTHING, ...once });
+  const producer = kafka.producer();
+  await producer.connect();
+  try {
+    const lines = Array.from({ length: 4_000 }, (_, at) => lineOf(at));
+    const messages = lines.map((value) => ({ value }));
+    await producer.send({ topic: "g", compression: CompressionTypes.GZIP, messages });
+    const stored = await world.brokers.messages("b1");
+    assertEquals(stored, lines.map((line, at) => `${at}:${line}`));
+  } finally {
+    await producer.disconnect();
+  }
 });

@@ -73,59 +73,54 @@ Deno.test("the successor of a lost leader is waited for, but not by each client 
 });
 
 Deno.test("a topic that is asked for is made, and named when it has a leader", async () => {
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      const codes = async (name: string, allowAutoTopicCreation: boolean) => {
-        const request = { topics: [{ name }], allowAutoTopicCreation };
-        const { topics } = await client.ask("Metadata", 8, request);
-        return topics.map(({ errorCode, partitions }) => [errorCode, partitions.length]);
-      };
-      assertEquals(await codes("new", false), [[kafkaError.unknownTopicOrPartition, 0]]);
-      assertEquals(await codes("new", true), [[kafkaError.none, 1]]);
-      assertEquals(world.created, ["new"]);
-      assert(world.brokers.partition("b1", "new")?.replica.isLeader, "the topic has its leader");
-      assertEquals(await codes("no/name", false), [[kafkaError.invalidTopic, 0]]);
-      world.deleted = ["gone"];
-      assertEquals(await codes("gone", true), [[kafkaError.unknownTopicOrPartition, 0]]);
-      world.deleted = [];
-      assertEquals(await codes("gone", true), [[kafkaError.none, 1]]);
-      const topics = [{ name: "no/name" }, { name: "beside" }];
-      const both = await client.ask("Metadata", 8, { topics, allowAutoTopicCreation: true });
-      assertEquals(both.topics.map(({ name, errorCode }) => [name, errorCode]), [
-        ["beside", kafkaError.none],
-        ["no/name", kafkaError.invalidTopic],
-      ]);
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const codes = async (name: string, allowAutoTopicCreation: boolean) => {
+    const request = { topics: [{ name }], allowAutoTopicCreation };
+    const { topics } = await client.ask("Metadata", 8, request);
+    return topics.map(({ errorCode, partitions }) => [errorCode, partitions.length]);
+  };
+  assertEquals(await codes("new", false), [[kafkaError.unknownTopicOrPartition, 0]]);
+  assertEquals(await codes("new", true), [[kafkaError.none, 1]]);
+  assertEquals(world.created, ["new"]);
+  assert(world.brokers.partition("b1", "new")?.replica.isLeader, "the topic has its leader");
+  assertEquals(await codes("no/name", false), [[kafkaError.invalidTopic, 0]]);
+  world.deleted = ["gone"];
+  assertEquals(await codes("gone", true), [[kafkaError.unknownTopicOrPartition, 0]]);
+  world.deleted = [];
+  assertEquals(await codes("gone", true), [[kafkaError.none, 1]]);
+  const topics = [{ name: "no/name" }, { name: "beside" }];
+  const both = await client.ask("Metadata", 8, { topics, allowAutoTopicCreation: true });
+  assertEquals(both.topics.map(({ name, errorCode }) => [name, errorCode]), [
+    ["beside", kafkaError.none],
+    ["no/name", kafkaError.invalidTopic],
+  ]);
 });
 
 Deno.test("a dead broker is no replica in sync, and no client is sent to it", async () => {
-  await KafkaWorld.with(2, async (world) => {
-    world.dead = ["b2"];
-    await world.client("b1", async (client) => {
-      const { brokers, topics } = await client.ask("Metadata", 8, { topics: null });
-      assertEquals(brokers.map(({ nodeId }) => nodeId), [1]);
-      const [{ leaderId, replicaNodes, isrNodes, offlineReplicas }] = topics[0].partitions;
-      assertEquals([leaderId, replicaNodes, isrNodes, offlineReplicas], [1, [1, 2], [1], [2]]);
-      const cluster = await client.ask("DescribeCluster", 0, {
-        includeClusterAuthorizedOperations: false,
-      });
-      assertEquals(cluster.brokers.map(({ brokerId }) => brokerId), [1]);
-    });
+  await using world = await KafkaWorld.start(2);
+  world.dead = ["b2"];
+  using client = await world.client("b1");
+  const { brokers, topics } = await client.ask("Metadata", 8, { topics: null });
+  assertEquals(brokers.map(({ nodeId }) => nodeId), [1]);
+  const [{ leaderId, replicaNodes, isrNodes, offlineReplicas }] = topics[0].partitions;
+  assertEquals([leaderId, replicaNodes, isrNodes, offlineReplicas], [1, [1, 2], [1], [2]]);
+  const cluster = await client.ask("DescribeCluster", 0, {
+    includeClusterAuthorizedOperations: false,
   });
+  assertEquals(cluster.brokers.map(({ brokerId }) => brokerId), [1]);
 });
 
 Deno.test("attack: a client writes to the topic in which the cluster keeps its groups", async () => {
-  await KafkaWorld.with(1, async (world) => {
-    const replicas = world.brokers.ids("b1");
-    const founded = { topic: HOMES_TOPIC, replicas, founders: replicas };
-    world.brokers.managers.want("p/9/0", founded);
-    await world.brokers.led("b1", "p/9/0");
-    await world.client("b1", async (client) => {
-      const partitionData = [{ index: 0, records: [batchOf(1)] }];
-      const topicData = [{ name: HOMES_TOPIC, partitionData }];
-      const { responses } = await client.ask("Produce", 7, { acks: 1, timeoutMs: 1, topicData });
-      const [{ errorCode }] = responses[0].partitionResponses;
-      assertEquals(errorCode, kafkaError.notLeaderOrFollower);
-    });
-  });
+  await using world = await KafkaWorld.start(1);
+  const replicas = world.brokers.ids("b1");
+  const founded = { topic: HOMES_TOPIC, replicas, founders: replicas };
+  world.brokers.managers.want("p/9/0", founded);
+  await world.brokers.led("b1", "p/9/0");
+  using client = await world.client("b1");
+  const partitionData = [{ index: 0, records: [batchOf(1)] }];
+  const topicData = [{ name: HOMES_TOPIC, partitionData }];
+  const { responses } = await client.ask("Produce", 7, { acks: 1, timeoutMs: 1, topicData });
+  const [{ errorCode }] = responses[0].partitionResponses;
+  assertEquals(errorCode, kafkaError.notLeaderOrFollower);
 });

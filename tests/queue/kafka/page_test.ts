@@ -14,13 +14,12 @@ const refused = requests.filter((one) => !one.includes(" "));
 
 Deno.test("docs/kafka.md names the requests that brokers take, in their newest versions", async () => {
   const names = new Map<number, string>(Object.entries(apis).map(([name, { key }]) => [key, name]));
-  await KafkaWorld.with(1, (world) =>
-    world.client("b1", async (client) => {
-      const { apiKeys } = await client.ask("ApiVersions", 5, {});
-      const offered = apiKeys.map(({ apiKey, maxVersion }) => `${names.get(apiKey)} ${maxVersion}`);
-      assertEquals(requests.filter((one) => !refused.includes(one)).sort(), offered.sort());
-      assertEquals(refused.filter((name) => name in apis), []);
-    }));
+  await using world = await KafkaWorld.start(1);
+  using client = await world.client("b1");
+  const { apiKeys } = await client.ask("ApiVersions", 5, {});
+  const offered = apiKeys.map(({ apiKey, maxVersion }) => `${names.get(apiKey)} ${maxVersion}`);
+  assertEquals(requests.filter((one) => !refused.includes(one)).sort(), offered.sort());
+  assertEquals(refused.filter((name) => name in apis), []);
 });
 
 const SCHEMAS = join(ROOT, "../shared/data/kafka-messages-4.4");

@@ -19,7 +19,8 @@ import {
   topicOptionsMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { noteActMethod } from "../../../lib/queue/protocol/users.ts";
-import { CLUSTER, eventually, TestBrokers } from "../broker/cluster.ts";
+import { eventually } from "../../real_time.ts";
+import { CLUSTER, TestBrokers } from "../broker/cluster.ts";
 import { topicOf } from "../client/topic_metadata.ts";
 import { RawKafkaClient } from "./client.ts";
 
@@ -50,22 +51,25 @@ export class KafkaWorld {
 
   private constructor(readonly brokers: TestBrokers) {}
 
-  /** Runs `test` with `count` brokers; partition 0 of topic `g` is on all, led by the first. */
-  static async with(count: number, test: (world: KafkaWorld) => Promise<void>): Promise<void> {
-    await TestBrokers.with(count, async (brokers) => {
-      const world = new KafkaWorld(brokers);
-      const names = Array.from({ length: count }, (_, at) => `b${at + 1}`);
-      for (const name of names) world.attach(name);
-      await brokers.host(...names);
-      const knows = (name: string) =>
-        brokers.partition(name)?.replica.raft.leader === brokers.id("b1");
-      await eventually("all know the leader", () => names.every(knows) || null);
-      await test(world);
-    });
+  /** So many brokers; partition 0 of topic `g` is on all, led by the first. */
+  static async start(count: number): Promise<KafkaWorld> {
+    const world = new KafkaWorld(await TestBrokers.start(count));
+    const names = Array.from({ length: count }, (_, at) => `b${at + 1}`);
+    for (const name of names) world.attach(name);
+    const { brokers } = world;
+    await brokers.host(...names);
+    const knows = (name: string) =>
+      brokers.partition(name)?.replica.raft.leader === brokers.id("b1");
+    await eventually("all know the leader", () => names.every(knows) || null);
+    return world;
   }
 
-  async client(name: string, use: (client: RawKafkaClient) => Promise<void>): Promise<void> {
-    await RawKafkaClient.with(this.brokers.get(name).broker.address, use);
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.brokers[Symbol.asyncDispose]();
+  }
+
+  client(name: string): Promise<RawKafkaClient> {
+    return RawKafkaClient.connect(this.brokers.get(name).broker.address);
   }
 
   private attach(name: string): void {

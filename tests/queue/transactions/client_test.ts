@@ -6,24 +6,23 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import type { Consumer } from "../../../lib/queue/client/consumer.ts";
 import { createTopicMethod } from "../../../lib/queue/protocol/mod.ts";
+import { eventually } from "../../real_time.ts";
 import { WholeCluster } from "../access/whole_cluster.ts";
-import { eventually } from "../broker/cluster.ts";
 
 type Test = (client: Client, another: () => Client) => Promise<void>;
 
 async function inCluster(test: Test): Promise<void> {
-  await WholeCluster.with(async (cluster) => {
-    const settings = { retentionBytes: 0, retentionMs: 0 };
-    const topic = { requestId: "out", name: "out", partitions: 2, settings };
-    await cluster.ask("root", createTopicMethod, topic);
-    const options = { bootstrap: [cluster.address], user: "root", password: "root" };
-    const client = await eventually("a client connects", () => Client.connect(options));
-    try {
-      await test(client, () => Client.unconnected(options));
-    } finally {
-      client.close();
-    }
-  });
+  await using cluster = await WholeCluster.start();
+  const settings = { retentionBytes: 0, retentionMs: 0 };
+  const topic = { requestId: "out", name: "out", partitions: 2, settings };
+  await cluster.ask("root", createTopicMethod, topic);
+  const options = { bootstrap: [cluster.address], user: "root", password: "root" };
+  const client = await eventually("a client connects", () => Client.connect(options));
+  try {
+    await test(client, () => Client.unconnected(options));
+  } finally {
+    client.close();
+  }
 }
 
 /** All messages of `out`. */

@@ -3,43 +3,43 @@
 import { assertEquals } from "@std/assert";
 import type { AskServer } from "../../../lib/tools/explain/reading.ts";
 import { readStuck } from "../../../lib/tools/explain/stuck.ts";
-import { eventually, TestBrokers } from "../../queue/broker/cluster.ts";
+import { TestBrokers } from "../../queue/broker/cluster.ts";
 import { broker, cluster as statusOf, partition } from "../../queue/manager/status_fixture.ts";
+import { eventually } from "../../real_time.ts";
 
 const NAMES = ["b1", "b2", "b3"];
 
 Deno.test("the logs show that two of the next voters are missing in the middle of a move", async () => {
-  await TestBrokers.with(3, async (cluster) => {
-    await cluster.host(...NAMES);
-    const voters = cluster.ids(...NAMES);
-    const next = [voters[0], "00000000000000b4", "00000000000000b5"];
-    const status = statusOf({
-      brokers: NAMES.map((name) => {
-        const { address } = cluster.get(name).broker;
-        return broker(name, { replicaId: cluster.id(name), address });
-      }),
-      partitions: [partition({ groupId: "g", leader: voters[0], voters, replicas: next })],
-    });
-    const askServer: AskServer = async (address, { name, request, answer }, params, deadlineMs) =>
-      answer.decode(
-        await cluster.rpc.call(address, name, request.encode(params), { deadlineMs }),
-        name,
-      );
-    assertEquals([...await readStuck(status, askServer)], [], "the move has not begun");
-
-    const { replica } = cluster.partition("b1")!;
-    const nodes = Object.fromEntries(
-      next.map((id, at) => [id, { name: ["b1", "b4", "b5"][at], address: "127.0.0.1:1" }]),
+  await using cluster = await TestBrokers.start(3);
+  await cluster.host(...NAMES);
+  const voters = cluster.ids(...NAMES);
+  const next = [voters[0], "00000000000000b4", "00000000000000b5"];
+  const status = statusOf({
+    brokers: NAMES.map((name) => {
+      const { address } = cluster.get(name).broker;
+      return broker(name, { replicaId: cluster.id(name), address });
+    }),
+    partitions: [partition({ groupId: "g", leader: voters[0], voters, replicas: next })],
+  });
+  const askServer: AskServer = async (address, { name, request, answer }, params, deadlineMs) =>
+    answer.decode(
+      await cluster.rpc.call(address, name, request.encode(params), { deadlineMs }),
+      name,
     );
-    replica.changeMembers({ voters: next, learners: [], nodes }).catch(() => {});
-    const found = await eventually("no leader can be elected", async () => {
-      const stuck = await readStuck(status, askServer);
-      return stuck.get("logs/0");
-    });
-    assertEquals({ ...found, members: found.members.toSorted() }, {
-      members: ["(00000000000000b4)", "(00000000000000b5)", "b1"],
-      living: ["b1"],
-      log: "b1",
-    });
+  assertEquals([...await readStuck(status, askServer)], [], "the move has not begun");
+
+  const { replica } = cluster.partition("b1")!;
+  const nodes = Object.fromEntries(
+    next.map((id, at) => [id, { name: ["b1", "b4", "b5"][at], address: "127.0.0.1:1" }]),
+  );
+  replica.changeMembers({ voters: next, learners: [], nodes }).catch(() => {});
+  const found = await eventually("no leader can be elected", async () => {
+    const stuck = await readStuck(status, askServer);
+    return stuck.get("logs/0");
+  });
+  assertEquals({ ...found, members: found.members.toSorted() }, {
+    members: ["(00000000000000b4)", "(00000000000000b5)", "b1"],
+    living: ["b1"],
+    log: "b1",
   });
 });
