@@ -122,7 +122,7 @@ Deno.test("with follow an outage ends nothing, however long it lasts", async () 
 });
 
 Deno.test("with follow the first offset is waited for, until the signal; without, it is given up", async () => {
-  const world = await worldWith(1);
+  await using world = await worldWith(1);
   world.partition("t", 0).produce("a", "b");
   world.loses = (method) => method === "broker.list_offsets";
   const queue = queueOf(world);
@@ -150,7 +150,6 @@ Deno.test("with follow the first offset is waited for, until the signal; without
   assertEquals(printed, ["abc", "c", "bc", "bc", "bc", ""]);
   for (const { controller } of [...runs, last]) controller.abort();
   await world.settle(Promise.all(running));
-  await world.end();
 });
 
 Deno.test("with follow the messages of partitions that are added later are printed, too", async () => {
