@@ -1,7 +1,7 @@
 /** The file that `produce --receipts` writes and `verify --receipts` reads. */
 
 import { displayText, utf8 } from "../../base/bytes.ts";
-import { type Timer } from "../../base/clock.ts";
+import type { Timer } from "../../base/clock.ts";
 import { limits } from "../../base/limits.ts";
 import { textChunks } from "../../base/text_encoding.ts";
 import { systemClock } from "../../base/system_clock.ts";

@@ -8,6 +8,7 @@ import { silentLogger } from "../../../lib/base/logger.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { Expirer, LOOK_MS } from "../../../lib/apps/kv/expirer.ts";
 import { watchCodec, Watching } from "../../../lib/apps/kv/watching.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { Store } from "./store.ts";
 
@@ -208,8 +209,7 @@ Deno.test("a node that is behind the watcher waits until it is not", async () =>
 Deno.test("a node that follows no leader sends the watcher elsewhere", async () => {
   const node = new Watched();
   node.leader = null;
-  const error = await assertRejects(() => node.watch("a", 0), TrilogError);
-  assertEquals(error.code, "unavailable");
+  await rejectsWith("unavailable", () => node.watch("a", 0));
 });
 
 Deno.test("a node that stops sends the watchers elsewhere that it holds", async () => {
@@ -233,8 +233,7 @@ Deno.test("a call ends when its caller no longer waits", async () => {
 Deno.test("attack: calls that are held keep megabytes each", async () => {
   const node = new Watched();
   const long = "x".repeat(limits.keyBytes + 1);
-  const error = await assertRejects(() => node.watch(long, 0), TrilogError);
-  assertEquals(error.code, "key_too_large");
+  await rejectsWith("key_too_large", () => node.watch(long, 0));
 });
 
 Deno.test("attack: calls of some clients that wait for changes take all memory of a node", async () => {

@@ -11,6 +11,7 @@ import { raftOptions } from "../../../lib/consensus/multiraft/raft_options.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import type { ApplyContext, StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import type { ReplicaObserver } from "../../../lib/consensus/multiraft/replica_types.ts";
+import { NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
 import { exactClock, SimClock } from "../../../lib/tools/sim/clock.ts";
 import { SimDisk } from "../../../lib/tools/sim/disk.ts";
 import { SimNetwork } from "../../../lib/tools/sim/network.ts";
@@ -107,10 +108,8 @@ export class TestCluster extends VirtualTime {
     this.network = new SimNetwork(this.scheduler, this.random.fork());
     const ids = Array.from({ length: size }, (_, at) => `n${at + 1}`);
     this.membership = {
+      ...NO_MEMBERS,
       voters: ids,
-      outgoing: [],
-      learners: [],
-      learnersNext: [],
       nodes: Object.fromEntries(ids.map((id) => [id, { name: id, address: `${id}:1` }])),
     };
     for (const id of ids) this.add(id);
@@ -157,11 +156,11 @@ export class TestCluster extends VirtualTime {
   /** Opens a node's replica of a group. */
   open(node: Node, group: string, directory = group): void {
     const founder = this.membership.voters.includes(node.id);
-    const empty = { voters: [], outgoing: [], learners: [], learnersNext: [], nodes: {} };
+
     const store = openSegmentLog(node.disk, {
       identity: { cluster: "00000000000000c1", group },
       directory,
-      bootstrap: founder ? this.membership : empty,
+      bootstrap: founder ? this.membership : NO_MEMBERS,
       segmentBytes: this.segmentBytes,
     });
     const machine = this.newMachine();

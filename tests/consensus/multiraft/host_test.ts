@@ -5,6 +5,7 @@ import { messageToWire } from "../../../lib/consensus/raft/message.ts";
 import { FrameKind, quiesceCodec } from "../../../lib/consensus/multiraft/frames.ts";
 import { handOverLeaderships } from "../../../lib/consensus/multiraft/hand_over.ts";
 import { NoDescriptorError } from "../../../lib/consensus/storage/disk.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { type Node, TestCluster } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";
 
@@ -49,8 +50,7 @@ Deno.test("a follower refuses a command and names the leader's address", async (
   const leader = await cluster.elected();
   await cluster.level();
   const refused = cluster.replica(follower(cluster)).propose(utf8("x"));
-  const error = await assertRejects(() => cluster.settle(refused), TrilogError);
-  assertEquals(error.code, "not_leader");
+  const error = await rejectsWith("not_leader", () => cluster.settle(refused));
   assertEquals(error.leader, `${leader.id}:1`);
 });
 
@@ -84,8 +84,7 @@ Deno.test("a command of a leader that is deposed within the turn in which it was
     kind: "message",
     message: { kind: "heartbeat_request", ...envelope, ...round },
   });
-  const error = await assertRejects(() => cluster.settle(proposed, 1_000), TrilogError);
-  assertEquals(error.code, "outcome_unknown");
+  await rejectsWith("outcome_unknown", () => cluster.settle(proposed, 1_000));
 });
 
 Deno.test("a read barrier on any replica includes what was committed before it", async () => {
@@ -136,8 +135,7 @@ Deno.test("a leader cut off answers what it had accepted with an unknown outcome
     cluster.network.cut(node.id, leader.id);
   }
   const doomed = cluster.replica(leader).propose(utf8("doomed"));
-  const error = await assertRejects(() => cluster.settle(doomed), TrilogError);
-  assertEquals(error.code, "outcome_unknown");
+  await rejectsWith("outcome_unknown", () => cluster.settle(doomed));
   const others = () => cluster.nodes.filter((node) => node !== leader);
   const next = () => others().find((node) => cluster.replica(node).isLeader);
   await cluster.until("another leads", () => next() !== undefined);
@@ -283,8 +281,7 @@ Deno.test("a full disk refuses commands, serves reads, and resumes by itself", a
   const replica = cluster.replica(leader);
   const stuck = replica.propose(utf8("z".repeat(10_000)));
   await cluster.until("it is noticed", () => replica.diskFull);
-  const error = await assertRejects(() => cluster.settle(replica.propose(utf8("b"))), TrilogError);
-  assertEquals(error.code, "disk_full");
+  await rejectsWith("disk_full", () => cluster.settle(replica.propose(utf8("b"))));
   for (const node of cluster.nodes) node.disk.setCapacity(null);
   await cluster.settle(stuck.catch(() => null));
   const next = await cluster.elected();

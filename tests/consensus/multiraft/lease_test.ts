@@ -3,6 +3,7 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { GroupService } from "../../../lib/consensus/node/group_service.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { type Node, TestCluster, TIMING } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";
 
@@ -101,8 +102,7 @@ Deno.test("a leader that is cut off answers until its lease is over, then says u
   assertEquals(await read(cluster, leader), "blue");
   await cluster.until("the lease is over", () => !cluster.replica(leader).mayAnswerAlone);
   assert(cluster.scheduler.nowMs - cutMs <= LEASE.leaseMs, "the lease counts from the sending");
-  const error = await assertRejects(() => read(cluster, leader, 100), TrilogError);
-  assertEquals(error.code, "unavailable");
+  await rejectsWith("unavailable", () => read(cluster, leader, 100));
   await cluster.until("it steps down", () => !cluster.replica(leader).isLeader);
 });
 
@@ -142,8 +142,7 @@ Deno.test("a jump of the wall clock neither lengthens nor shortens a lease", asy
     const next = await electedBut(cluster, leader);
     assert(!cluster.replica(leader).mayAnswerAlone);
     await write(cluster, next, "new");
-    const error = await assertRejects(() => read(cluster, leader, 100), TrilogError);
-    assertEquals(error.code, "unavailable");
+    await rejectsWith("unavailable", () => read(cluster, leader, 100));
   }
 });
 
@@ -192,8 +191,7 @@ Deno.test("a leader without a lease asks a quorum, and answers nothing where non
   assertEquals(cluster.replica(leader).mayAnswerAlone, false);
   assertEquals(await read(cluster, leader), "old");
   cutOff(cluster, leader);
-  const error = await assertRejects(() => read(cluster, leader, 100), TrilogError);
-  assertEquals(error.code, "unavailable");
+  await rejectsWith("unavailable", () => read(cluster, leader, 100));
 });
 
 Deno.test("what is committed and not yet applied keeps the leader from answering", async () => {

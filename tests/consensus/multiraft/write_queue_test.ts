@@ -10,6 +10,7 @@ import type {
 } from "../../../lib/consensus/raft/types.ts";
 import { WriteQueue } from "../../../lib/consensus/multiraft/write_queue.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
+import { appended, granted } from "../raft/requests.ts";
 
 /** A store whose disk takes hard states but, while full, no entries and no new segment; or nothing. */
 function fullable() {
@@ -46,27 +47,9 @@ function snapshotAt(index: number, term: number): SnapshotMeta {
   return { last: { index, term }, timeMs: 0, membership };
 }
 
-const acknowledgement: Message = {
-  kind: "append_response",
-  from: "b",
-  to: "a",
-  term: 1,
-  round: 1,
-  prevIndex: 1,
-  match: 1,
-  hint: null,
-};
+const acknowledgement: Message = appended("b", "a", { term: 1, prevIndex: 1, match: 1 });
 
-const vote: Message = {
-  kind: "vote_response",
-  from: "b",
-  to: "c",
-  term: 2,
-  preVote: false,
-  requestTerm: 2,
-  granted: true,
-  remainingLeaseMs: 0,
-};
+const vote: Message = granted("b", "c", { term: 2, preVote: false, requestTerm: 2 });
 
 function ready(sequence: number, parts: Partial<Ready>): Ready {
   return {

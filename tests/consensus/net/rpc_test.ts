@@ -6,6 +6,7 @@ import type { Packable } from "../../../lib/base/msgpack.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
 import { tokenCredential, userCredential } from "../../../lib/consensus/net/keys.ts";
 import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { LOOPBACK, newClient, RawSocket, ShiftedClock, TestNode, until } from "./helpers.ts";
 
 const SOON = { deadlineMs: 5_000 };
@@ -99,11 +100,10 @@ Deno.test("what a handler throws unforeseen is internal, and so is a rejected pr
 Deno.test("a method that does not exist is refused by name", async () => {
   await using node = new TestNode();
   using client = newClient();
-  const error = await assertRejects(
+  const error = await rejectsWith(
+    "unknown_method",
     () => client.call(node.address, "nothing", null, SOON),
-    TrilogError,
   );
-  assertEquals(error.code, "unknown_method");
   assertStringIncludes(error.message, '"nothing"');
 });
 
@@ -314,11 +314,10 @@ Deno.test("a closing server lets running calls end within its grace", async () =
 
 Deno.test("two listeners cannot have the same address", async () => {
   await using node = new TestNode();
-  const error = await assertRejects(async () => {
+  const error = await rejectsWith("address_in_use", async () => {
     await Promise.resolve();
     new TestNode({ listen: node.address });
-  }, TrilogError);
-  assertEquals(error.code, "address_in_use");
+  });
   assertEquals(error.message, `Cannot listen on ${node.address}: the address is in use`);
   assertEquals(node.address === LOOPBACK, false);
 });

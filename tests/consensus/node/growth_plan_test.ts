@@ -1,5 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { type Growth, planVoters, votersAmong } from "../../../lib/consensus/node/growth_plan.ts";
+import { NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
 import type { ReplicaId } from "../../../lib/consensus/raft/types.ts";
 
 const growth: Growth = { replaceAfterMs: 1_000, mayFound: true };
@@ -14,13 +15,7 @@ function next(
   const nodes = Object.fromEntries(
     [...voters, ...learners].map((id) => [id, { name: id, address: `${id}:1` }]),
   );
-  const membership = {
-    voters: [...voters],
-    learners: [...learners],
-    outgoing: [],
-    learnersNext: [],
-    nodes,
-  };
+  const membership = { ...NO_MEMBERS, voters: [...voters], learners: [...learners], nodes };
   const target = planVoters({ id: "a", membership }, [...ready], (id) => silent[id] ?? 0, growth);
   return target === null ? null : `${target.voters.join("")} ${target.learners.join("")}`;
 }

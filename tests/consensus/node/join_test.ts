@@ -7,6 +7,7 @@ import {
   planJoin,
   planRemoval,
 } from "../../../lib/consensus/node/join_plan.ts";
+import { NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
 
 const TIMEOUT_MS = 300;
 const NOW_MS = 10_000;
@@ -17,13 +18,7 @@ const nodes = {
   cccc3333: { name: "a3", address: "h:3" },
 };
 
-const full: Membership = {
-  voters: ["aaaa1111", "bbbb2222", "cccc3333"],
-  outgoing: [],
-  learners: [],
-  learnersNext: [],
-  nodes,
-};
+const full: Membership = { ...NO_MEMBERS, voters: ["aaaa1111", "bbbb2222", "cccc3333"], nodes };
 
 const wiped: JoinRequest = { name: "a3", replicaId: "dddd4444", address: "h:3" };
 

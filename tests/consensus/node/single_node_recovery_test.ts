@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { EntryKind, type Membership } from "../../../lib/consensus/raft/types.ts";
+import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import {
   readStoredNode,
   recoverSingleNode,
@@ -18,19 +18,13 @@ import {
   IDENTITY_FILE,
 } from "../../../lib/consensus/storage/layout.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
+import { membershipOf } from "../storage/fixtures.ts";
 
 const CLUSTER = "00000000000000c1";
 const SEGMENT_BYTES = 1_000;
-const members: Membership = {
-  voters: ["r1", "r2", "r3"],
-  outgoing: [],
-  learners: [],
-  learnersNext: [],
-  nodes: Object.fromEntries(
-    [1, 2, 3].map((at) => [`r${at}`, { name: `a${at}`, address: `127.0.0.1:700${at}` }]),
-  ),
-};
+const members = membershipOf("r1", "r2", "r3");
 
 /** A disk that dies at its n-th rename, and removes nothing after that. */
 class DyingDisk extends DenoDisk {
@@ -178,8 +172,7 @@ Deno.test("without room for the new identity it fails, and the same again finish
     if (!path.startsWith(IDENTITY_FILE) || mode !== "create") return open(path, mode);
     throw new TrilogError("disk_full", `Cannot open ${path}: no space left`);
   };
-  const refused = await assertRejects(() => recoverSingleNode(disk, options), TrilogError);
-  assertEquals(refused.code, "disk_full");
+  await rejectsWith("disk_full", () => recoverSingleNode(disk, options));
   assertWholeOrRefused(root);
   await recoverSingleNode(new DenoDisk(root), options);
   assertRecovered(root, "00000000000000ff", "atm");
@@ -214,9 +207,5 @@ Deno.test("a blank directory, a broker's and a damaged one are refused", async (
     "invalid_argument",
   );
   makeNode(root, "p/1/0@1");
-  const refusal = await assertRejects(
-    () => recoverSingleNode(new DenoDisk(root), options),
-    TrilogError,
-  );
-  assertEquals(refusal.code, "invalid_argument");
+  await rejectsWith("invalid_argument", () => recoverSingleNode(new DenoDisk(root), options));
 });

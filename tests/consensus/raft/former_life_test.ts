@@ -7,6 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Message } from "../../../lib/consensus/raft/types.ts";
 import { blankDisk, membershipOf, targetOf } from "./disks.ts";
 import { Cluster } from "./harness.ts";
+import { appended } from "./requests.ts";
 
 function matchOf(cluster: Cluster, id: string): number {
   return cluster.status("1").progress.find((other) => other.id === id)!.match;
@@ -59,16 +60,7 @@ Deno.test("an answer to a snapshot is no acknowledgement: its sender may be the 
   // The blank one is to get the snapshot; the former life had answered that it has it.
   cluster.cut.add("1>3");
   for (let at = 0; at < 5; at += 1) {
-    cluster.receive({
-      kind: "append_response",
-      from: "3",
-      to: "1",
-      term,
-      round: 0,
-      prevIndex: index,
-      match: index,
-      hint: null,
-    });
+    cluster.receive(appended("3", "1", { term, round: 0, prevIndex: index, match: index }));
     cluster.advance(50, ["1", "2"]);
   }
   assertEquals(matchOf(cluster, "3"), 0);

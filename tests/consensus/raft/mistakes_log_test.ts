@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import type { Message, ReplicaId, VoteRequest } from "../../../lib/consensus/raft/types.ts";
 import { commandAt, diskOf, ELECTION_MS, membershipOf } from "./disks.ts";
 import { Cluster } from "./harness.ts";
-import { append, ask, sent, speak } from "./requests.ts";
+import { append, appended, ask, granted, sent, speak } from "./requests.ts";
 
 Deno.test("an entry of an old term is not committed by counting copies (figure 8)", () => {
   const three = new Cluster({ disks: { "1": diskOf([1, 2], { term: 3 }) } });
@@ -19,17 +19,7 @@ Deno.test("an entry of an old term is not committed by counting copies (figure 8
     three.deliverAll();
   }
   const { term } = three.status("1");
-  const held = (match: number) =>
-    three.receive({
-      kind: "append_response",
-      from: "2",
-      to: "1",
-      term,
-      round: 1,
-      prevIndex: 0,
-      match,
-      hint: null,
-    });
+  const held = (match: number) => three.receive(appended("2", "1", { term, match }));
   held(2);
   assertEquals(three.status("1").commit, 0, "two of three hold entry 2, and it is not committed");
   speak(three, "1");
@@ -65,16 +55,7 @@ Deno.test("a candidate's own vote counts, and its request leaves, only when they
   three.nowMs = 2 * ELECTION_MS;
   three.step("1", { kind: "tick" });
   three.take("1");
-  three.receive({
-    kind: "vote_response",
-    from: "2",
-    to: "1",
-    term: 0,
-    preVote: true,
-    requestTerm: 1,
-    granted: true,
-    remainingLeaseMs: 0,
-  });
+  three.receive(granted("2", "1", { term: 0, preVote: true, requestTerm: 1 }));
   three.take("1");
   const real = (message: VoteRequest) => !message.preVote;
   assertEquals(sent(three, "vote_request", "1").filter(real), []);
@@ -149,16 +130,8 @@ Deno.test("a vote that arrives twice counts once, and one of an older campaign n
   cluster.step("1", { kind: "tick" });
   cluster.nowMs = 2 * ELECTION_MS;
   cluster.step("1", { kind: "tick" });
-  const answer = (from: ReplicaId, preVote: boolean, requestTerm: number): Message => ({
-    kind: "vote_response",
-    from,
-    to: "1",
-    term: 0,
-    preVote,
-    requestTerm,
-    granted: true,
-    remainingLeaseMs: 0,
-  });
+  const answer = (from: ReplicaId, preVote: boolean, requestTerm: number): Message =>
+    granted(from, "1", { term: 0, preVote, requestTerm });
   cluster.receive(answer("2", true, 1));
   cluster.receive(answer("2", true, 1));
   assertEquals(cluster.status("1").role, "pre_candidate");
@@ -267,16 +240,9 @@ Deno.test("a late rejection of the same term does not undo what is known to matc
   const cluster = new Cluster();
   cluster.elect("1");
   const { term, progress } = cluster.status("1");
-  cluster.receive({
-    kind: "append_response",
-    from: "2",
-    to: "1",
-    term,
-    round: 1,
-    prevIndex: 1,
-    match: null,
-    hint: { index: 0, term: 0 },
-  });
+  cluster.receive(
+    appended("2", "1", { term, prevIndex: 1, match: null, hint: { index: 0, term: 0 } }),
+  );
   assertEquals(cluster.status("1").progress, progress);
 });
 
@@ -333,15 +299,6 @@ Deno.test("a candidate whose log an installed snapshot cuts gives its campaign u
   };
   cluster.receive({ kind: "snapshot_installed", from: "1", to: "2", term: 2, meta });
   // A vote for the log that ended at 5/1 must not elect the log that ends at 3/2.
-  cluster.receive({
-    kind: "vote_response",
-    from: "3",
-    to: "2",
-    term: 2,
-    preVote: false,
-    requestTerm: 2,
-    granted: true,
-    remainingLeaseMs: 0,
-  });
+  cluster.receive(granted("3", "2", { term: 2, preVote: false, requestTerm: 2 }));
   assertEquals([cluster.status("2").role, cluster.status("2").last.index], ["follower", 3]);
 });

@@ -2,9 +2,11 @@
 
 import type {
   AppendRequest,
+  AppendResponse,
   Message,
   ReplicaId,
   VoteRequest,
+  VoteResponse,
 } from "../../../lib/consensus/raft/types.ts";
 import type { Cluster } from "./harness.ts";
 
@@ -40,6 +42,24 @@ export function ask(from: ReplicaId, to: ReplicaId, changes: Partial<VoteRequest
     transfer: false,
     ...changes,
   };
+}
+
+/** An answer to AppendEntries, without a hint by default. */
+export function appended(
+  from: ReplicaId,
+  to: ReplicaId,
+  changes: Pick<AppendResponse, "term" | "match"> & Partial<AppendResponse>,
+): AppendResponse {
+  return { kind: "append_response", from, to, round: 1, prevIndex: 0, hint: null, ...changes };
+}
+
+/** A vote that is granted. */
+export function granted(
+  from: ReplicaId,
+  to: ReplicaId,
+  asked: Pick<VoteResponse, "term" | "preVote" | "requestTerm">,
+): VoteResponse {
+  return { kind: "vote_response", from, to, granted: true, remainingLeaseMs: 0, ...asked };
 }
 
 /** Messages of a kind that wait in the network, from a node. */

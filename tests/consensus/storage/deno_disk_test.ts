@@ -1,9 +1,10 @@
 /** The real disk: what the operating system says becomes what the `Disk` interface promises. */
 
-import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { fromFileUrl, join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { DenoDisk, lockHolder, writeFully } from "../../../lib/consensus/storage/deno_disk.ts";
+import { rejectsWith, throwsWith } from "../../refusals.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
 import { allEntries, commands, directory, openLog, storeSnapshot } from "./fixtures.ts";
 
@@ -99,8 +100,7 @@ Deno.test("a lock excludes others in the same process and is given back", () => 
   assertEquals(lockHolder(path), null);
   const lock = disk.lock("lock");
   assertEquals(lockHolder(path), Deno.pid);
-  const refused = assertThrows(() => new DenoDisk(root).lock("lock"), TrilogError, root);
-  assertEquals(refused.code, "data_directory_locked");
+  throwsWith("data_directory_locked", () => new DenoDisk(root).lock("lock"), root);
   lock.release();
   assertEquals(lockHolder(path), null);
   disk.lock("lock").release();
@@ -140,8 +140,7 @@ Deno.test("a failure to sync is final even where the system calls it a full disk
   const file = disk.open("file", "create");
   file.close();
   assertThrows(() => file.syncNow(), TrilogError, "Cannot sync file");
-  const failed = await assertRejects(() => file.sync(), TrilogError, "Cannot sync file");
-  assertEquals(failed.code, "disk_failed");
+  await rejectsWith("disk_failed", () => file.sync(), "Cannot sync file");
 });
 
 /** A file system of 1 MiB, or null where this user may not mount one. */
@@ -173,13 +172,12 @@ Deno.test({
       const log = openLog(disk, { segmentBytes: 400_000 });
       let last = 0;
       const fillWith = (bytes: number) => {
-        const full = assertThrows(() => {
+        throwsWith("disk_full", () => {
           for (;;) {
             log.append(null, commands(last + 1, last + 1, 1, bytes));
             last += 1;
           }
-        }, TrilogError);
-        assertEquals(full.code, "disk_full");
+        });
       };
       fillWith(50_000);
       fillWith(1_000);

@@ -16,6 +16,7 @@ import { takeCensus } from "../../../lib/consensus/storage/groups.ts";
 import { groupDirectory } from "../../../lib/consensus/storage/layout.ts";
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
+import { throwsWith } from "../../refusals.ts";
 import { commands, founders, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 
@@ -44,8 +45,7 @@ Deno.test("a start is counted durably before anything else can happen", () => {
 Deno.test("a directory in use is refused", () => {
   const disk = new JournalDisk();
   open(disk);
-  const refused = assertThrows(() => open(disk), TrilogError);
-  assertEquals(refused.code, "data_directory_locked");
+  throwsWith("data_directory_locked", () => open(disk));
 });
 
 Deno.test("another node's directory is refused and not counted as started", () => {
@@ -61,12 +61,11 @@ Deno.test("a directory serves one role only, from the first start that names one
   open(disk).close();
   const options = { newReplicaId: () => "r9", name: "a1" };
   openDataDirectory(disk, { ...options, role: "manager" }).close();
-  const error = assertThrows(
+  throwsWith(
+    "invalid_argument",
     () => openDataDirectory(disk, { ...options, role: "broker" }),
-    TrilogError,
     "Cannot start a1 as broker: its data directory belongs to a node of role manager",
   );
-  assertEquals(error.code, "invalid_argument");
   const again = openDataDirectory(disk, { ...options, role: "manager" });
   assertEquals([again.replicaId, again.startCounter], ["r1", 3]);
 });
@@ -154,11 +153,7 @@ Deno.test("an identity of a newer format version is refused", () => {
   open(disk).close();
   const bytes = disk.image().get("identity")!.slice();
   bytes.set(preamble("trilogID", 7));
-  const refused = assertThrows(
-    () => open(new JournalDisk(new Map([["identity", bytes]]))),
-    TrilogError,
-  );
-  assertEquals(refused.code, "unsupported_version");
+  throwsWith("unsupported_version", () => open(new JournalDisk(new Map([["identity", bytes]]))));
 });
 
 Deno.test("a fenced directory keeps the old content aside and starts blank under a new id", () => {

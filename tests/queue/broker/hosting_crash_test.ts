@@ -14,6 +14,7 @@ import { type Beginning, Hosting, type HostingOptions } from "../../../lib/queue
 import type { PeerTransport } from "../../../lib/consensus/net/transport.ts";
 import type { Membership } from "../../../lib/consensus/raft/types.ts";
 import { Host } from "../../../lib/consensus/multiraft/host.ts";
+import { NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
 import { DeferredSyncs } from "../../../lib/consensus/storage/deferred_syncs.ts";
 import { encodeChecked, Magic, preamble } from "../../../lib/consensus/storage/file_format.ts";
 import {
@@ -50,10 +51,8 @@ function silentTransport(self: string): PeerTransport {
 
 const OTHERS = ["r1", "r2", "r3"];
 const founders: Membership = {
+  ...NO_MEMBERS,
   voters: OTHERS,
-  outgoing: [],
-  learners: [],
-  learnersNext: [],
   nodes: Object.fromEntries(OTHERS.map((id) => [id, { name: id, address: `${id}:1` }])),
 };
 
@@ -124,6 +123,12 @@ function use({ hosting }: Opened, groupId: string, last: number): void {
   const entries = Array.from({ length: last }, (_, at) => command(at + 1, 1));
   store.append({ term: 1, vote: "r2", commit: 0 }, entries.slice(store.lastIndex()));
   store.syncNow();
+}
+
+/** A replica of `g` that has acknowledged five entries. */
+async function createUsed(opened: Opened): Promise<void> {
+  await create(opened, beginning("g"));
+  use(opened, "g", 5);
 }
 
 /** `blank`, `fenced`, `none`, or `last N` for a replica that takes part with so many entries. */
@@ -200,10 +205,7 @@ Deno.test("a creation that a crash cuts short leaves nothing, or a replica that 
 });
 
 Deno.test("what a replica acknowledged is there after every crash, or the replica is fenced", async () => {
-  const used = await directoryWith(async (opened) => {
-    await create(opened, beginning("g"));
-    use(opened, "g", 5);
-  });
+  const used = await directoryWith(createUsed);
   const seen = await crashEverywhere(used, ({ hosting }, allow) => {
     allow("epoch 1 last 5", "quarantined");
     hosting.quarantine(hosting.get("g")!, rotten);
@@ -215,10 +217,7 @@ Deno.test("what a replica acknowledged is there after every crash, or the replic
 Deno.test("a replica that a killed process fenced stays fenced after a later power loss", async () => {
   const opened = open(
     new JournalDisk(
-      await directoryWith(async (opened) => {
-        await create(opened, beginning("g"));
-        use(opened, "g", 5);
-      }),
+      await directoryWith(createUsed),
     ),
   );
   const { disk, hosting } = opened;
@@ -234,8 +233,7 @@ Deno.test("a replica that a killed process fenced stays fenced after a later pow
 
 Deno.test("a fenced replica begins again in one step: before it is fenced, after it is blank", async () => {
   const fenced = await directoryWith(async (opened) => {
-    await create(opened, beginning("g"));
-    use(opened, "g", 5);
+    await createUsed(opened);
     opened.hosting.quarantine(opened.hosting.get("g")!, rotten);
   });
   const rejoinFence = { index: 9, term: 2 };
@@ -248,10 +246,7 @@ Deno.test("a fenced replica begins again in one step: before it is fenced, after
 });
 
 Deno.test("a removal that a crash cuts short is finished, and never begins the group again", async () => {
-  const used = await directoryWith(async (opened) => {
-    await create(opened, beginning("g"));
-    use(opened, "g", 5);
-  });
+  const used = await directoryWith(createUsed);
   const seen = await crashEverywhere(used, ({ hosting }, allow) => {
     allow("epoch 1 last 5", "none");
     hosting.delete(hosting.get("g")!);
@@ -261,10 +256,7 @@ Deno.test("a removal that a crash cuts short is finished, and never begins the g
 });
 
 Deno.test("an epoch that is given up is there or set aside after every crash", async () => {
-  const used = await directoryWith(async (opened) => {
-    await create(opened, beginning("g"));
-    use(opened, "g", 5);
-  });
+  const used = await directoryWith(createUsed);
   await crashEverywhere(used, ({ hosting }, allow) => {
     allow("epoch 1 last 5", "none");
     hosting.giveUp(hosting.get("g")!);
@@ -273,10 +265,7 @@ Deno.test("an epoch that is given up is there or set aside after every crash", a
 });
 
 Deno.test("the next epoch's copy counts from one moment on", async () => {
-  const used = await directoryWith(async (opened) => {
-    await create(opened, beginning("g"));
-    use(opened, "g", 5);
-  });
+  const used = await directoryWith(createUsed);
   const seen = await crashEverywhere(used, async ({ hosting }, allow) => {
     allow("epoch 1 last 5", "epoch 2 last 5");
     const next = beginning("g", { epoch: 2 });
@@ -295,8 +284,7 @@ Deno.test("the next epoch's copy counts from one moment on", async () => {
 Deno.test("a topic that is deleted while its log is copied for the next epoch stays deleted", async () => {
   const opened = open(new JournalDisk(await directoryWith()));
   const { hosting } = opened;
-  await create(opened, beginning("g"));
-  use(opened, "g", 5);
+  await createUsed(opened);
   const succession = hosting.succeed(
     hosting.get("g")!,
     beginning("g", { epoch: 2 }),
@@ -323,10 +311,7 @@ function without(image: Image, gone: (path: string) => boolean): Image {
 }
 
 Deno.test("a named group whose directory, log or notes are gone is fenced, at every later start", async () => {
-  const used = await directoryWith(async (opened) => {
-    await create(opened, beginning("g"));
-    use(opened, "g", 5);
-  });
+  const used = await directoryWith(createUsed);
   const inside = (path: string) => path.startsWith("groups/00000002/");
   const cases: Record<string, (path: string) => boolean> = {
     "the directory": inside,
@@ -349,10 +334,7 @@ Deno.test("a named group whose directory, log or notes are gone is fenced, at ev
 });
 
 Deno.test("another replica's directory is set aside, and the group that was there is fenced", async () => {
-  const used = await directoryWith(async (opened) => {
-    await create(opened, beginning("g"));
-    use(opened, "g", 5);
-  });
+  const used = await directoryWith(createUsed);
   const foreign = open(new JournalDisk(), "b2", "r2");
   for (const groupId of ["other", "g", "third"]) {
     await create(foreign, beginning(groupId));
@@ -375,8 +357,7 @@ Deno.test("another replica's directory is set aside, and the group that was ther
 
 Deno.test("files of a removed replica that are put back are set aside", async () => {
   const opened = open(new JournalDisk(await directoryWith()));
-  await create(opened, beginning("g"));
-  use(opened, "g", 5);
+  await createUsed(opened);
   const copy = [...opened.disk.image()].filter(([path]) => path.startsWith("groups/00000002/"));
   opened.hosting.delete(opened.hosting.get("g")!);
   const again = open(new JournalDisk(new Map([...opened.disk.image(), ...copy])));
@@ -392,10 +373,7 @@ Deno.test("a replica that the managers have recorded and that is gone is held as
 });
 
 Deno.test("a directory of format version 1 names its groups at its first start", async () => {
-  const used = await directoryWith(async (opened) => {
-    await create(opened, beginning("g"));
-    use(opened, "g", 5);
-  });
+  const used = await directoryWith(createUsed);
   const { replicaId, name, cluster, startCounter } = readIdentity(new JournalDisk(used))!;
   const fields = [replicaId, name, cluster, startCounter, null, [], []];
   const bytes = encodeChecked(Magic.identity, 0, pack(fields));
@@ -413,10 +391,7 @@ Deno.test("a directory of format version 1 names its groups at its first start",
 Deno.test("notes of another replica or group do not pass for lost ones", async () => {
   const notesOf = (image: Image, number: string) =>
     image.get(`groups/0000000${number}/${NOTES_FILE}`)!;
-  const used = await directoryWith(async (opened) => {
-    await create(opened, beginning("g"));
-    use(opened, "g", 5);
-  });
+  const used = await directoryWith(createUsed);
   const foreign = open(new JournalDisk(), "b2", "r2");
   await create(foreign, beginning("other"));
   await create(foreign, beginning("g"));
@@ -432,8 +407,7 @@ Deno.test("notes of another replica or group do not pass for lost ones", async (
 
 Deno.test("a start on a full disk that cannot name what it found goes on", async () => {
   const opened = open(new JournalDisk(await directoryWith()));
-  await create(opened, beginning("g"));
-  use(opened, "g", 5);
+  await createUsed(opened);
   const named = opened.identity.groups;
   opened.hosting.delete(opened.hosting.get("g")!);
   // As if the removal had come as far as the files, on a disk that was full.
@@ -455,8 +429,7 @@ Deno.test("a start on a full disk that cannot name what it found goes on", async
 
 Deno.test("a replica that is removed to make room on a full disk is named no more", async () => {
   const made = open(new JournalDisk(await directoryWith()));
-  await create(made, beginning("g"));
-  use(made, "g", 5);
+  await createUsed(made);
   const disk = new JournalDisk(made.disk.image());
   const identity = openDataDirectory(disk, { name: "b1", newReplicaId: () => "r1" });
   let isFull = true;

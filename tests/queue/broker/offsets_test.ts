@@ -1,8 +1,7 @@
 /** Looking up a time in a partition whose log can be read, or not. */
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { viewOf } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { field, writeInt64 } from "../../../lib/queue/batch/batch_header.ts";
@@ -10,6 +9,7 @@ import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { keepOffset } from "../../../lib/queue/broker/group_offsets.ts";
 import { listOffsets } from "../../../lib/queue/broker/offsets.ts";
 import { Positions } from "../../../lib/queue/broker/positions.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { MESSAGE_BYTES, PartitionWorld } from "./partition_world.ts";
 
 async function at({ partition }: PartitionWorld, timeMs: number): Promise<number> {
@@ -32,8 +32,7 @@ Deno.test("a time is not looked up among messages that the leader's full disk do
   for (let message = 0; message < 10; message += 1) world.append(1_000 + message);
   world.writtenTo = 6;
   assertEquals(await at(world, 1_003), 3);
-  const { code } = await assertRejects(() => at(world, 1_007), TrilogError);
-  assertEquals(code, "unavailable");
+  await rejectsWith("unavailable", () => at(world, 1_007));
   world.writtenTo = Infinity;
   assertEquals(await at(world, 1_007), 7);
 });
@@ -67,6 +66,5 @@ Deno.test("attack: a client fills the state of a partition with remarks on offse
     });
   };
   assertEquals(await keep(limits.offsetMetadataBytes), { offset: 0 });
-  const { code } = await assertRejects(() => keep(limits.offsetMetadataBytes + 1), TrilogError);
-  assertEquals(code, "invalid_argument");
+  await rejectsWith("invalid_argument", () => keep(limits.offsetMetadataBytes + 1));
 });

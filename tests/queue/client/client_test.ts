@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { type Packable } from "../../../lib/base/msgpack.ts";
+import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { Caller } from "../../../lib/consensus/net/rpc_client.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
@@ -16,6 +16,7 @@ import {
   metadataUpdateMethod,
   type TopicMetadata,
 } from "../../../lib/queue/protocol/mod.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { topicOf } from "./topic_metadata.ts";
 
@@ -106,8 +107,7 @@ Deno.test("a partition that a topic does not have is refused", async () => {
   const world = new World();
   for (const partition of [1, -1, 0.5]) {
     const offset = world.client.offset("t", partition, "latest");
-    const { code } = await assertRejects(() => world.clock.settle(offset), TrilogError);
-    assertEquals(code, "no_such_partition");
+    await rejectsWith("no_such_partition", () => world.clock.settle(offset));
   }
 });
 
@@ -123,11 +123,7 @@ Deno.test("a change that was under way when its client was closed has an unknown
   ];
   for (const request of requests) {
     const world = new World();
-    const { code } = await assertRejects(
-      () => world.clock.settle<unknown>(request(world.client)),
-      TrilogError,
-    );
-    assertEquals(code, "outcome_unknown");
+    await rejectsWith("outcome_unknown", () => world.clock.settle<unknown>(request(world.client)));
   }
 });
 
@@ -144,8 +140,7 @@ Deno.test("a reader begins in the topic there is, though the client knew the one
   assertEquals([(await world.clock.settle(ask())).offset, pin.groupId], [7, "p/2/0"]);
   world.topic = topicOf("t", 1, 3);
   world.version += 1;
-  const { code } = await assertRejects(() => world.clock.settle(ask()), TrilogError);
-  assertEquals(code, "topic_replaced");
+  await rejectsWith("topic_replaced", () => world.clock.settle(ask()));
 });
 
 Deno.test("a request for the present topic is not refused by what the client knows of the one before it", async () => {

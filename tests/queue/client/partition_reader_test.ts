@@ -1,9 +1,10 @@
-import { assertEquals, assertRejects } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { PartitionRequests, RequestBounds } from "../../../lib/queue/client/access.ts";
 import { PartitionReader, type ReaderOptions } from "../../../lib/queue/client/partition_reader.ts";
 import type { Method } from "../../../lib/queue/protocol/mod.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { FakeProcess, type World, worldWith } from "./consumer_world.ts";
 
 /** With the messages a to d. */
@@ -41,8 +42,7 @@ Deno.test("a reader that is behind the trim says so, and goes on where it is sen
   await using world = await filledWorld();
   const reader = readerOf(world, { from: 0 });
   world.partition("t", 0).trim();
-  const error = await assertRejects(() => world.settle(reader.next()), TrilogError);
-  assertEquals(error.code, "offset_out_of_range");
+  await rejectsWith("offset_out_of_range", () => world.settle(reader.next()));
   reader.seek(3);
   const { records, startOffset, endOffset } = await world.settle(reader.next());
   assertEquals(records.map(({ value }) => textOf(value!)), ["d"]);
@@ -83,8 +83,7 @@ Deno.test("after a failure a reader asks again", async () => {
   assertEquals(first.records.length, 4);
   world.partition("t", 0).produce("e");
   world.loses = (method) => method === "broker.fetch";
-  const error = await assertRejects(() => world.settle(reader.next()), TrilogError);
-  assertEquals(error.code, "unavailable");
+  await rejectsWith("unavailable", () => world.settle(reader.next()));
   world.loses = () => false;
   const { records } = await world.settle(reader.next());
   assertEquals(records.map(({ value }) => textOf(value!)), ["e"]);
@@ -120,8 +119,7 @@ Deno.test("a reader of a topic that was made again begins at its first message, 
   const client = { partitionRequest } as unknown as PartitionRequests;
   const options = { from: 50, onReplaced: "restart", groupId: "p/1/0" } as const;
   const reader = new PartitionReader(client, "t", 0, options);
-  const { code } = await assertRejects(() => reader.next(), TrilogError);
-  assertEquals(code, "unavailable");
+  await rejectsWith("unavailable", () => reader.next());
   await reader.next();
   assertEquals(reader.offset, 0);
 });

@@ -5,6 +5,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Producer } from "../../../lib/queue/client/producer.ts";
 import type { ProducerOptions } from "../../../lib/queue/client/producer_options.ts";
+import { rejectsWith, throwsWith } from "../../refusals.ts";
 import { FakePartition, numbered, produceAll } from "./producer_world.ts";
 
 Deno.test("messages get the offsets of the log, in the order in which they were sent", async () => {
@@ -130,8 +131,7 @@ Deno.test("a message that is too large is refused at once and disturbs no other"
   const producer = new Producer(partition, {});
   await producer.prepare("t");
   const large = { value: new Uint8Array(1024 * 1024 + 1) };
-  const error = assertThrows(() => producer.enqueue("t", large, () => {}), TrilogError);
-  assertEquals(error.code, "message_too_large");
+  throwsWith("message_too_large", () => producer.enqueue("t", large, () => {}));
   producer.enqueue("t", { value: utf8("fine") }, () => {});
   await partition.settle(producer.stop());
   assertEquals(partition.log, ["fine"]);
@@ -142,8 +142,7 @@ Deno.test("stop waits for messages whose topic is still being looked up, and tak
   const producer = new Producer(partition, {});
   const sent = [producer.send("t", { value: utf8("a") }), producer.send("t", { value: utf8("b") })];
   const stopped = producer.stop();
-  const late = await assertRejects(() => producer.send("t", { value: utf8("c") }), TrilogError);
-  assertEquals(late.code, "shutting_down");
+  await rejectsWith("shutting_down", () => producer.send("t", { value: utf8("c") }));
   await partition.settle(stopped);
   assertEquals((await Promise.all(sent)).map(({ offset }) => offset), [0, 1]);
   assertEquals(partition.log, ["a", "b"]);
@@ -226,11 +225,10 @@ Deno.test("the limit of a message is that of its value: a key and headers fit be
   await partition.settle(sent);
   assertEquals(partition.log[0].length, limits.messageBytes);
   const many = [{ key: "trace", value: new Uint8Array(32 * 1024) }];
-  const error = await assertRejects(
+  await rejectsWith(
+    "message_too_large",
     () => producer.send("t", { key: "a key", value, headers: many }),
-    TrilogError,
   );
-  assertEquals(error.code, "message_too_large");
   await partition.settle(producer.stop());
 });
 
@@ -268,11 +266,7 @@ Deno.test("text is sent as UTF-8, and what is neither text nor bytes is refused 
     undefined,
   ];
   for (const message of wrong) {
-    const error = await assertRejects(
-      () => producer.send("t", message as { value: string }),
-      TrilogError,
-    );
-    assertEquals(error.code, "invalid_argument", error.message);
+    await rejectsWith("invalid_argument", () => producer.send("t", message as { value: string }));
   }
   await partition.settle(producer.stop());
   assertEquals(partition.log.length, 1);
@@ -288,11 +282,10 @@ Deno.test("options that cannot work are refused by name", () => {
     { acks: "all" },
   ];
   for (const options of wrong) {
-    const error = assertThrows(
+    const error = throwsWith(
+      "invalid_argument",
       () => new Producer(new FakePartition(), options as ProducerOptions),
-      TrilogError,
     );
-    assertEquals(error.code, "invalid_argument");
     assert(error.message.includes(Object.keys(options as object)[0]), error.message);
   }
 });

@@ -1,11 +1,12 @@
 /** What a program sees of partitions that come, go, fail, pause and seek. */
 
-import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { textOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { TopicPartition } from "../../../lib/queue/client/consumer_options.ts";
 import { deleteTopicMethod, groupHeartbeatMethod } from "../../../lib/queue/protocol/mod.ts";
+import { rejectsWith, throwsWith } from "../../refusals.ts";
 import { produceTo, produceToAll, repeatedBy, World, worldWith } from "../client/consumer_world.ts";
 
 const second = 1_000;
@@ -238,8 +239,7 @@ Deno.test("a paused partition hands out nothing and stays; resumed it goes on wh
   assertEquals(member.seen.map(({ partition }) => partition).filter((at) => at === 0).length, 10);
   assertEquals([member.consumer.paused, repeatedBy(member)], [[], []]);
   const none = { topic: "t", partition: 7 };
-  const error = assertThrows(() => member.consumer.pause([none]), TrilogError);
-  assertEquals(error.code, "invalid_argument");
+  throwsWith("invalid_argument", () => member.consumer.pause([none]));
 });
 
 Deno.test("a seek forward skips and is committed, a seek back repeats and commits no less", async () => {
@@ -374,8 +374,7 @@ Deno.test("arguments that cannot be used are refused by name", async () => {
   }
   const { consumer } = world.join(["t"]);
   assertThrows(() => world.join(["../t"]), TrilogError, "topics");
-  const error = await assertRejects(() => consumer.nextBatch(0), TrilogError);
-  assertEquals(error.code, "invalid_argument");
+  await rejectsWith("invalid_argument", () => consumer.nextBatch(0));
 });
 
 Deno.test("a seek beyond the end is an error, and after a seek back commits go on", async () => {

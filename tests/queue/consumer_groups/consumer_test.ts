@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import {
@@ -6,6 +6,7 @@ import {
   consumerSettings,
 } from "../../../lib/queue/client/consumer_options.ts";
 import { alterTopicMethod, deleteTopicMethod } from "../../../lib/queue/protocol/mod.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { GROUP, type Member, produceToAll, worldWith } from "../client/consumer_world.ts";
 
 const second = 1_000;
@@ -144,11 +145,7 @@ Deno.test("a member paused past its session cannot commit, and returns as anothe
   assertEquals(other.values.length, 10, "nothing was committed, so all is delivered again");
   await world.settle(other.consumer.commit());
   paused.process.goOn();
-  const error = await assertRejects(
-    () => world.settle(paused.consumer.commit()),
-    TrilogError,
-  );
-  assertEquals(error.code, "fenced");
+  await rejectsWith("fenced", () => world.settle(paused.consumer.commit()));
   assertEquals(world.partition("t", 0).committed(), 10);
   await world.settle(other.consumer.stop());
   await world.pass(3 * second);
@@ -222,8 +219,7 @@ Deno.test("a member that does not commit in time loses the partition and gets an
   late.iterate();
   await world.pass(4 * second);
   assertEquals(late.values.length, 4, "delivered again");
-  const error = await assertRejects(() => world.settle(first.consumer.commit()), TrilogError);
-  assertEquals(error.code, "fenced");
+  await rejectsWith("fenced", () => world.settle(first.consumer.commit()));
   await world.settle(first.consumer.commit());
 });
 
@@ -339,8 +335,7 @@ Deno.test("a consumer of two topics survives that one is deleted, also when it w
 Deno.test("a topic that does not exist is an error of the next request for a message", async () => {
   await using world = await worldWith(1);
   const member = world.join(["t", "none"]);
-  const error = await assertRejects(() => world.settle(member.consumer.next()), TrilogError);
-  assertEquals(error.code, "no_such_topic");
+  await rejectsWith("no_such_topic", () => world.settle(member.consumer.next()));
 });
 
 Deno.test("consuming goes on while no manager leads, and a new leader expels no member with heartbeats", async () => {

@@ -13,6 +13,7 @@ import {
 import { verifiersOf } from "../metadata/fixture.ts";
 import { managersOfGroups, second } from "../manager/manager_fixture.ts";
 import { processorMs } from "../../processor_time.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 Deno.test("large groups in which nothing changes leave the leading manager its time", async () => {
   using managers = await managersOfGroups();
@@ -159,8 +160,7 @@ Deno.test("attack: members that say much fill the memory of the managers", async
     return managers.ask(joinGroupMethod, { ...joining, ...how });
   };
   await join("small", ["t"]);
-  const refused = await assertRejects(() => join("g0", ["t"]), TrilogError);
-  assertEquals(refused.code, "too_many_groups");
+  await rejectsWith("too_many_groups", () => join("g0", ["t"]));
 });
 
 Deno.test("attack: members that join at once say more than the managers can keep", async () => {
@@ -228,8 +228,7 @@ Deno.test("a member leaves twice without harm, but no group that does not exist"
   using managers = await managersOfGroups();
   await managers.createTopic("t");
   const member = { group: "g", member: "a" };
-  const refused = await assertRejects(() => managers.ask(leaveGroupMethod, member), TrilogError);
-  assertEquals(refused.code, "no_such_group");
+  const refused = await rejectsWith("no_such_group", () => managers.ask(leaveGroupMethod, member));
   assertEquals(refused.message, "Cannot leave group g: there is no such group");
   const joined = await managers.ask(joinGroupMethod, {
     ...member,

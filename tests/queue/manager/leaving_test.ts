@@ -11,7 +11,7 @@ import { recover } from "../../../lib/queue/metadata/recoveries.ts";
 import { numbered } from "../../../lib/queue/metadata/state.ts";
 import { addUser, usersVersion } from "../../../lib/queue/metadata/users.ts";
 import { assignmentsView } from "../../../lib/queue/metadata/views.ts";
-import { type Cluster, clusterOf, verifiersOf } from "../metadata/fixture.ts";
+import { type Cluster, clusterOf, said, verifiersOf } from "../metadata/fixture.ts";
 import { codeOf } from "../../refusals.ts";
 
 /** Three brokers with `t/0`, whose voters were reported, and more brokers. */
@@ -20,18 +20,8 @@ function reported(brokers: number): Cluster {
   cluster.createTopic("t");
   for (let at = 4; at <= brokers; at += 1) cluster.register(`b${at}`);
   const { groupId, replicas } = cluster.partition("t");
-  cluster.report({
-    partitions: [{
-      groupId,
-      epoch: 1,
-      leader: replicas[0],
-      term: 3,
-      membershipIndex: 1,
-      voters: replicas,
-      startOffset: 0,
-      endOffset: 70,
-    }],
-  });
+  const report = said({ groupId, leader: replicas[0], term: 3, voters: replicas, endOffset: 70 });
+  cluster.report({ partitions: [report] });
   return cluster;
 }
 

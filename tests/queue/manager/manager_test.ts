@@ -1,5 +1,4 @@
-import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { Heartbeats } from "../../../lib/queue/metadata/heartbeats.ts";
 import {
@@ -12,21 +11,25 @@ import {
   metadataMethod,
   registerBrokerMethod,
 } from "../../../lib/queue/protocol/mod.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { replaced } from "../../surroundings.ts";
 import { unlimited } from "../metadata/fixture.ts";
 import { beat, Managers, managersWith, second } from "./manager_fixture.ts";
 
-async function refusal(run: () => Promise<unknown>, code: ErrorCode): Promise<TrilogError> {
-  const error = await assertRejects(run, TrilogError);
-  assertEquals(error.code, code, error.message);
-  return error;
-}
-
+/** Broker b1 under a new identity. */
+const wiped = {
+  id: "b1",
+  replicaId: "r-new",
+  address: "b1:9101",
+  rack: "",
+  server: "",
+  clusterId: null,
+};
 const everything = { topics: null, consistency: "linearizable" } as const;
 
 Deno.test("every manager answers metadata, once the leader has named the cluster", async () => {
   using managers = new Managers();
-  await refusal(() => managers.ask(metadataMethod, everything), "unavailable");
+  await rejectsWith("unavailable", () => managers.ask(metadataMethod, everything));
   await managers.pass(2 * second);
   for (const name of ["m1", "m2", "m3"]) {
     const metadata = await managers.ask(metadataMethod, everything, name);
@@ -46,13 +49,13 @@ Deno.test("any manager takes a change, and a repeated request changes nothing mo
   const { topics } = await managers.ask(metadataMethod, everything, "m1");
   assertEquals(topics.map(({ name, partitions }) => [name, partitions.length]), [["logs", 1]]);
   const again = { requestId: "another", name: "logs", partitions: 1, settings: unlimited };
-  await refusal(() => managers.ask(createTopicMethod, again), "topic_exists");
+  await rejectsWith("topic_exists", () => managers.ask(createTopicMethod, again));
 });
 
 Deno.test("without a quorum a linearizable answer is refused and a stale one given", async () => {
   using managers = await managersWith(3);
   managers.elect(null);
-  await refusal(() => managers.ask(metadataMethod, everything, "m2"), "unavailable");
+  await rejectsWith("unavailable", () => managers.ask(metadataMethod, everything, "m2"));
   const stale = { topics: null, consistency: "stale" } as const;
   assertEquals((await managers.ask(metadataMethod, stale, "m2")).brokers.length, 3);
 });
@@ -63,13 +66,13 @@ Deno.test("what rests on the leader's memory is refused elsewhere with the leade
     () => managers.ask(heartbeatBrokerMethod, beat("b1"), "m2"),
     () => managers.ask(clusterStatusMethod, { consistency: "linearizable" }, "m2"),
   ];
-  for (const run of runs) assertEquals((await refusal(run, "not_leader")).leader, "m1:9001");
+  for (const run of runs) assertEquals((await rejectsWith("not_leader", run)).leader, "m1:9001");
 });
 
 Deno.test("a leader that has not committed anything in its term is not trusted yet", async () => {
   using managers = await managersWith(3);
   managers.readReady = false;
-  await refusal(() => managers.heartbeat("b1"), "unavailable");
+  await rejectsWith("unavailable", () => managers.heartbeat("b1"));
 });
 
 Deno.test("a heartbeat brings assignments that are newer, and none that are known", async () => {
@@ -104,7 +107,7 @@ Deno.test("a leader that is deposed answers no held heartbeat", async () => {
   const held = { assignmentVersion: assignments!.version, maxWaitMs: 9 * second };
   const waiting = managers.call(heartbeatBrokerMethod, beat("b1", held), "m1");
   managers.elect("m2");
-  await refusal(() => managers.clock.settle(waiting), "not_leader");
+  await rejectsWith("not_leader", () => managers.clock.settle(waiting));
 });
 
 Deno.test("a silent broker is declared dead after the time to dead, and alive when it beats", async () => {
@@ -148,49 +151,26 @@ Deno.test("a leader that lost its quorum hands out no assignments, they may be o
   using managers = await managersWith(3);
   await managers.createTopic("logs");
   managers.quorum = false;
-  await refusal(() => managers.heartbeat("b1"), "unavailable");
+  await rejectsWith("unavailable", () => managers.heartbeat("b1"));
 });
 
 Deno.test("a broker of another cluster is refused", async () => {
   using managers = await managersWith(0);
-  const foreign = {
-    id: "b1",
-    replicaId: "r",
-    address: "b1:1",
-    rack: "",
-    server: "",
-    clusterId: "c2",
-  };
-  await refusal(() => managers.ask(registerBrokerMethod, foreign), "wrong_cluster");
+  const foreign = { ...wiped, replicaId: "r", address: "b1:1", clusterId: "c2" };
+  await rejectsWith("wrong_cluster", () => managers.ask(registerBrokerMethod, foreign));
 });
 
 Deno.test("a name passes to a new identity only when the old one is silent", async () => {
   using managers = await managersWith(3);
-  const wiped = {
-    id: "b1",
-    replicaId: "r-new",
-    address: "b1:9101",
-    rack: "",
-    server: "",
-    clusterId: null,
-  };
-  await refusal(() => managers.ask(registerBrokerMethod, wiped), "unavailable");
+  await rejectsWith("unavailable", () => managers.ask(registerBrokerMethod, wiped));
   await managers.pass(2 * second);
   await managers.ask(registerBrokerMethod, wiped);
-  await refusal(() => managers.heartbeat("b1"), "superseded");
-  await refusal(() => managers.heartbeat("b9"), "no_such_broker");
+  await rejectsWith("superseded", () => managers.heartbeat("b1"));
+  await rejectsWith("no_such_broker", () => managers.heartbeat("b9"));
 });
 
 Deno.test("a name passes to no new identity once another leader may hear the old one", async () => {
   using managers = await managersWith(3);
-  const wiped = {
-    id: "b1",
-    replicaId: "r-new",
-    address: "b1:9101",
-    rack: "",
-    server: "",
-    clusterId: null,
-  };
   await managers.pass(2 * second);
   managers.replicationMs = second;
   const registering = managers.call(registerBrokerMethod, wiped);
@@ -198,28 +178,21 @@ Deno.test("a name passes to no new identity once another leader may hear the old
   await managers.clock.settle(registering);
   managers.replicationMs = 0;
   await managers.heartbeat("b1");
-  await refusal(() => managers.heartbeat("b1", { replicaId: "r-new" }), "no_such_broker");
+  await rejectsWith("no_such_broker", () => managers.heartbeat("b1", { replicaId: "r-new" }));
 });
 
 Deno.test("at another address a new identity waits for a long silence, dead or not", async () => {
   using managers = await managersWith(3);
-  const elsewhere = {
-    id: "b1",
-    replicaId: "r-new",
-    address: "h:9",
-    rack: "",
-    server: "",
-    clusterId: null,
-  };
+  const elsewhere = { ...wiped, address: "h:9" };
   await managers.pass(15 * second);
-  const refused = await refusal(
-    () => managers.ask(registerBrokerMethod, elsewhere),
+  const refused = await rejectsWith(
     "unavailable",
+    () => managers.ask(registerBrokerMethod, elsewhere),
   );
   assertStringIncludes(refused.message, "replaced after 60 s of silence");
   await managers.heartbeat("b1");
   await managers.pass(59 * second);
-  await refusal(() => managers.ask(registerBrokerMethod, elsewhere), "unavailable");
+  await rejectsWith("unavailable", () => managers.ask(registerBrokerMethod, elsewhere));
   await managers.pass(2 * second);
   await managers.ask(registerBrokerMethod, elsewhere);
 });
@@ -280,12 +253,12 @@ Deno.test("attack 10: partitions beyond the cluster's limit are refused, and new
   const topics = Math.floor(limits.usualPartitions / size);
   for (let at = 1; at <= topics; at += 1) await managers.createTopic(`t${at}`, undefined, size);
   const topic = { requestId: "more", name: "more", partitions: size, settings: unlimited };
-  await refusal(() => managers.ask(createTopicMethod, topic), "too_many_partitions");
+  await rejectsWith("too_many_partitions", () => managers.ask(createTopicMethod, topic));
   await managers.createTopic("small", "m2", 1);
   const alter = { requestId: "a", name: "small", retentionBytes: null, retentionMs: null };
-  await refusal(
-    () => managers.ask(alterTopicMethod, { ...alter, partitions: size }, "m3"),
+  await rejectsWith(
     "too_many_partitions",
+    () => managers.ask(alterTopicMethod, { ...alter, partitions: size }, "m3"),
   );
   const { assignments } = await managers.heartbeat("b1");
   const known = { assignmentVersion: assignments!.version, maxWaitMs: 30 * second };

@@ -5,7 +5,11 @@ import type { UserRecord } from "../../../lib/queue/protocol/users.ts";
 import { declare, initialise, registerBroker } from "../../../lib/queue/metadata/brokers.ts";
 import { type Command, decodeAnswer, encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
-import { report, type ReportFields } from "../../../lib/queue/metadata/reports.ts";
+import {
+  type PartitionReport,
+  report,
+  type ReportFields,
+} from "../../../lib/queue/metadata/reports.ts";
 import { createTopic } from "../../../lib/queue/metadata/topics.ts";
 import type { Partition } from "../../../lib/queue/metadata/state.ts";
 
@@ -83,4 +87,19 @@ export function verifiersOf(byte: number): UserRecord["verifiers"] {
   const key = new Uint8Array([byte]);
   const verifier = { salt: key, iterations: 4_096, storedKey: key, serverKey: key };
   return { "sha-256": verifier, "sha-512": verifier };
+}
+
+/** What the leader of the first partition reports. */
+export function said(more: Partial<PartitionReport> = {}): PartitionReport {
+  return {
+    groupId: "p/1/0",
+    epoch: 1,
+    leader: "r-b1",
+    term: 2,
+    membershipIndex: 1,
+    voters: ["r-b1", "r-b2", "r-b3"],
+    startOffset: 0,
+    endOffset: 0,
+    ...more,
+  };
 }

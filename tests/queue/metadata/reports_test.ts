@@ -1,25 +1,10 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { PartitionReport } from "../../../lib/queue/metadata/reports.ts";
 import { place } from "../../../lib/queue/metadata/moves.ts";
 import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
-import { type Cluster, clusterOf } from "./fixture.ts";
+import { type Cluster, clusterOf, said } from "./fixture.ts";
 
 const groupId = "p/1/0";
-
-function said(more: Partial<PartitionReport> = {}): PartitionReport {
-  return {
-    groupId,
-    epoch: 1,
-    leader: "r-b1",
-    term: 2,
-    membershipIndex: 1,
-    voters: ["r-b1", "r-b2", "r-b3"],
-    startOffset: 0,
-    endOffset: 0,
-    ...more,
-  };
-}
 
 function withTopic(): Cluster {
   const cluster = clusterOf(3);

@@ -25,6 +25,7 @@ import type { NodeStatus } from "../../../lib/consensus/node/protocol.ts";
 import { raftOptions } from "../../../lib/consensus/multiraft/raft_options.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
+import { NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
 import { SimClock } from "../../../lib/tools/sim/clock.ts";
 import { SimDisk } from "../../../lib/tools/sim/disk.ts";
 import { SimNetwork } from "../../../lib/tools/sim/network.ts";
@@ -41,10 +42,8 @@ const UPKEEP = { replaceAfterMs: 2_000, rebalancing: "auto" } as const;
 const names = ["m1", "m2", "m3"];
 const addresses = names.map((name) => `${name}:9001`);
 const membership: Membership = {
+  ...NO_MEMBERS,
   voters: names,
-  outgoing: [],
-  learners: [],
-  learnersNext: [],
   nodes: Object.fromEntries(names.map((name) => [name, { name, address: `${name}:9001` }])),
 };
 

@@ -11,26 +11,17 @@ import {
   partitionStatuses,
   topicsView,
 } from "../../../lib/queue/metadata/views.ts";
-import { clusterOf } from "./fixture.ts";
+import { clusterOf, said } from "./fixture.ts";
 
 const groupId = "p/1/0";
 const voters = ["r-b1", "r-b2", "r-b3"];
-const said = {
-  groupId,
-  epoch: 1,
-  leader: "r-b2",
-  term: 4,
-  membershipIndex: 1,
-  voters,
-  startOffset: 0,
-  endOffset: 7,
-};
+const report = said({ leader: "r-b2", term: 4, endOffset: 7 });
 
 Deno.test("metadata for clients passes the protocol's own check", () => {
   const cluster = clusterOf(3);
   cluster.createTopic("logs", 2);
   cluster.createTopic("events");
-  cluster.report({ partitions: [said] });
+  cluster.report({ partitions: [report] });
   const { state } = cluster.machine;
   const answer = {
     clusterId: state.clusterId,
@@ -56,7 +47,7 @@ Deno.test("a founder gets the order to found, a retired one that is wanted again
   assertEquals(founding(), true, "it may still have to found, to vote for the way out");
   const { placedVersion } = cluster.partition("logs");
   cluster.report({
-    partitions: [{ ...said, membershipIndex: 9, voters: away }],
+    partitions: [{ ...report, membershipIndex: 9, voters: away }],
     retired: [{ groupId, epoch: 1, replicaId: "r-b1", placedVersion }],
   });
   assertEquals(founding(), undefined);
@@ -104,14 +95,14 @@ Deno.test("a broker that nothing concerns is assigned nothing", () => {
 Deno.test("status counts what each broker leads and hosts, with what the leader remembers", () => {
   const cluster = clusterOf(3);
   cluster.createTopic("logs", 2);
-  cluster.report({ partitions: [said] });
+  cluster.report({ partitions: [report] });
   const memory = {
     silentMs: (id: string) => id === "r-b1" ? 12 : null,
     commitMs: () => null,
     repairing: () => new Map([[groupId, ["r-b3"]]]),
     leaders: () => new Map([[groupId, { replicaId: "r-b2", epoch: 1, term: 4 }]]),
     led: (group: string) =>
-      group === groupId ? { ...said, endOffset: 9, sizeBytes: 300 } : undefined,
+      group === groupId ? { ...report, endOffset: 9, sizeBytes: 300 } : undefined,
   };
   const brokers = brokerStatuses(cluster.machine.state, memory);
   assertEquals(
@@ -127,7 +118,7 @@ Deno.test("status counts what each broker leads and hosts, with what the leader 
 Deno.test("a partition is led by the broker whose last heartbeat says so, whatever was reported before", () => {
   const cluster = clusterOf(3);
   cluster.createTopic("logs");
-  cluster.report({ partitions: [said] });
+  cluster.report({ partitions: [report] });
   const heartbeats = new Heartbeats();
   const heard = new Set<string>();
   const memory = {
@@ -139,7 +130,7 @@ Deno.test("a partition is led by the broker whose last heartbeat says so, whatev
   };
   const leader = () => partitionStatuses(cluster.machine.state, memory)[0].leader;
   const beat = (id: string, term = 0) => {
-    const led = term === 0 ? [] : [{ ...said, term, sizeBytes: 0 }];
+    const led = term === 0 ? [] : [{ ...report, term, sizeBytes: 0 }];
     heard.add(id);
     heartbeats.heard(id, { assignmentVersion: 1, led, hosted: [], commitMs: null });
   };

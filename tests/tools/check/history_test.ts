@@ -1,10 +1,10 @@
 /** Reading histories in their three forms, and refusing what is none. */
 
-import { assertEquals, assertThrows } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { assertEquals } from "@std/assert";
 import { type Operation, readHistory } from "../../../lib/tools/check/history.ts";
 import { checkHistory } from "../../../lib/tools/check/linearizability.ts";
 import { canonicalText } from "../../../lib/tools/check/values.ts";
+import { throwsWith } from "../../refusals.ts";
 
 /** What the forms have in common. */
 function essence({ process, f, key, input, outcome, output, error }: Operation) {
@@ -184,8 +184,7 @@ const broken: readonly (readonly [name: string, text: string, message: string])[
 
 for (const [name, text, message] of broken) {
   Deno.test(`${name} is refused with what is wrong and where`, () => {
-    const error = assertThrows(() => readHistory(text), TrilogError, message);
-    assertEquals(error.code, "malformed");
+    throwsWith("malformed", () => readHistory(text), message);
   });
 }
 
@@ -291,6 +290,5 @@ Deno.test("whole numbers of 19 digits are as many values as there are", () => {
 Deno.test("attack: a deeply nested value ends the checker with the verdict of a wrong history", () => {
   const deep = "[".repeat(20_000) + "]".repeat(20_000);
   const line = `{"process":0,"type":"invoke","f":"write","value":${deep},"time":1}`;
-  const error = assertThrows(() => canonicalText(JSON.parse(line).value), TrilogError);
-  assertEquals(error.code, "malformed");
+  throwsWith("malformed", () => canonicalText(JSON.parse(line).value));
 });
