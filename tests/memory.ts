@@ -4,7 +4,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
 setFlagsFromString("--expose-gc");
-const collectGarbage: () => void = runInNewContext("gc");
+export const collectGarbage: () => void = runInNewContext("gc");
 
 /** Bytes of all buffers, and those of all other values. */
 export function heldMemory(): { readonly buffersBytes: number; readonly heapBytes: number } {

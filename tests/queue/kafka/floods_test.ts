@@ -11,7 +11,7 @@ import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { writeRequest } from "../../../lib/queue/kafka/frames.ts";
 import { initProducerIdHandler } from "../../../lib/queue/kafka/transactions.ts";
-import { heldMemory } from "../../memory.ts";
+import { collectGarbage, heldMemory } from "../../memory.ts";
 import { verifiersOf } from "../metadata/fixture.ts";
 import { batchOf } from "../partition/support.ts";
 import { KafkaWorld } from "./world.ts";
@@ -183,6 +183,8 @@ Deno.test("attack: Kafka clients that read no answers fill the memory of a broke
 
 /** Runs a request; fails where other work had to wait for most of its time. */
 async function leavesTurns<T>(request: () => Promise<T>): Promise<T> {
+  // To collect what the tests before have left takes as long as the request.
+  collectGarbage();
   const startMs = processorMs();
   let longestMs = 0;
   let turnMs = startMs;
