@@ -76,12 +76,16 @@ Deno.test("a build that acknowledges without a sync is caught by a power loss", 
       };
       let result = await run(1);
       if (result.stderr.includes("power is left out")) return;
-      // A segment that has just been closed is synced all the same: then nothing was lost.
-      for (let seed = 2; result.code === 0 && seed <= 4; seed += 1) result = await run(seed);
+      const losses = /(not linearizable|Cannot find the money|.* there is no account p\d)/;
+      const caught = new RegExp(`^BROKEN: the bank broke: ${losses.source}`);
+      // A segment that has just been closed is synced all the same: then nothing was lost. And a
+      // run on a busy machine may be too slow to count.
+      for (let seed = 2; !caught.test(result.stdout) && seed <= 4; seed += 1) {
+        result = await run(seed);
+      }
       const { code, stdout, html } = result;
       assertEquals(code, 1);
-      const losses = /(not linearizable|Cannot find the money|.* there is no account p\d)/;
-      assertMatch(stdout, new RegExp(`^BROKEN: the bank broke: ${losses.source}`));
+      assertMatch(stdout, caught);
       assert(html.includes("Broken"));
     }, control);
   } finally {

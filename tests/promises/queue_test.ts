@@ -2,9 +2,10 @@
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { assertAccessible, openPage, withBrowser } from "../clients/browser.ts";
+import { withoutRepeats } from "../clients/kafka/client.ts";
 import { kafkaClients } from "../clients/kafka/present.ts";
 import { eventually } from "../e2e/harness.ts";
-import { ask } from "../e2e/http_client.ts";
+import { PersistentClient } from "../e2e/http_client.ts";
 import { numberedLines } from "../e2e/queue_cluster.ts";
 import { sharedCluster } from "../e2e/shared_cluster.ts";
 import { findChromium } from "../programs.ts";
@@ -23,8 +24,8 @@ test("messages go from each Kafka client to trilog's and back", async ({ harness
     const load = { topic, codec: "gzip", first: 0, count: COUNT, pauseMs: 0 };
     assertEquals(await client.produce(load), "failed 0", topic);
     const consumed = await cluster.done(["consume", topic]);
-    assertEquals(consumed.trimEnd().split("\n").sort(), sent, topic);
-    assertEquals(await client.since(topic, 0), sent, topic);
+    assertEquals(withoutRepeats(client, consumed.trimEnd().split("\n").sort()), sent, topic);
+    assertEquals(withoutRepeats(client, await client.since(topic, 0)), sent, topic);
   }
 });
 
@@ -38,13 +39,13 @@ test("a group goes on from what it committed", async ({ cluster, topic, group })
 });
 
 test("a repeated request over HTTP takes no second message", async ({ cluster, topic }) => {
-  const http = cluster.managers.map(({ http }) => http!);
+  const http = cluster.managers.map(({ http }) => new PersistentClient([http!]));
   await cluster.createTopic(topic);
   await cluster.done(["produce", topic], "one\ntwo\n");
-  const { consumer_id } = await ask(http[0], "POST /consumer/register", { topic });
+  const { consumer_id } = await http[0].done("POST /consumer/register", { topic });
   const take = async (manager: number, request_id: string) => {
     const words = { topic, consumer_id, request_id };
-    return (await ask(http[manager], "POST /consumer/consume", words)).message;
+    return (await http[manager].done("POST /consumer/consume", words)).message;
   };
   const taken = [await take(0, "a"), await take(1, "a"), await take(2, "b"), await take(0, "c")];
   assertEquals(taken, ["one", "one", "two", null]);

@@ -137,11 +137,15 @@ for (const release of RELEASES) {
         const at = ["--bootstrap", bootstrap];
         const checkPositions = async () => {
           for (const { words, answer } of groups) {
-            const text = await done([...words, "--json", "--bootstrap", bootstrap]);
+            const text = await eventually("a group", () => done([...words, "--json", ...at]));
             assertSame(JSON.parse(text), answer);
           }
-          const response = await fetch(`${http}/size?topic=web&consumer_id=1`);
-          assertSame(await response.json(), size);
+          const left = await eventually("a size", async () => {
+            const response = await fetch(`${http}/size?topic=web&consumer_id=1`);
+            const answer = await response.json();
+            return response.status === 503 ? null : answer;
+          });
+          assertSame(left, size);
         };
         await checkPositions();
         // From the next level on they are kept elsewhere.

@@ -55,8 +55,13 @@ Deno.test({
           "HEALTHY: 3 brokers alive",
           '{"status":"success","topics":["logs"]}',
         ];
+        // A topic that is asked for while the servers start may be made without an answer.
+        const look = use.replace(/^(trilog topic create|curl) .*\n/gm, "");
+        await eventually(
+          "the servers",
+          async () => await shell("desk", look).status() === 0 || null,
+        );
         let shown = "";
-        // The servers need some seconds before the first of these commands can succeed.
         await eventually("the cluster to serve its clients", async () => {
           const client = shell("desk", use);
           await client.status();

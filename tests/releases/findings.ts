@@ -1,5 +1,6 @@
 /** What running commands shows: the keys that `--json` prints, and exit statuses. */
 
+import { eventually } from "../e2e/harness.ts";
 import type { Ran, Started } from "./program.ts";
 
 export interface Runner {
@@ -50,6 +51,11 @@ export class Findings {
     if (code !== 0) throw new Error(`trilog ${all.join(" ")} ended with ${code}: ${stderr}`);
     this.lines.add(`exit ${command}, done: 0`);
     this.keys(command, stdout);
+  }
+
+  /** The same for one that may be repeated until it succeeds. */
+  async eventually(command: string, words: readonly string[]): Promise<void> {
+    await eventually(`trilog ${command}`, () => this.json(command, words).then(() => true));
   }
 
   /** Notes the exit status of a command. */

@@ -91,24 +91,19 @@ export async function onOperation(findings: Findings, surroundings: Surroundings
 
 async function onGroup(findings: Findings, cluster: readonly string[]): Promise<void> {
   await findings.json("consume", ["t", "--max", "1", "--group", "g", ...cluster]);
-  await eventually("the end of the group's session", async () => {
-    await findings.json("group delete", ["g", ...cluster]);
-    return true;
-  });
+  await findings.eventually("group delete", ["g", ...cluster]);
   await findings.exit("group delete", "refused", ["g", ...cluster]);
 }
 
 async function onBrokers(findings: Findings, { cluster, brokers }: ServedQueue): Promise<void> {
   const last = brokers.pop()!;
-  await findings.json("cluster move", ["t/0", "--to", "b1,b2,b4", ...cluster]);
-  await findings.json("cluster drain", [last.id, ...cluster]);
+  // These are refused while a broker that was slow counts as dead.
+  await findings.eventually("cluster move", ["t/0", "--to", "b1,b2,b4", ...cluster]);
+  await findings.eventually("cluster drain", [last.id, ...cluster]);
   await findings.json("cluster drain", [last.id, "--cancel", ...cluster]);
-  await findings.json("cluster drain", [last.id, ...cluster]);
+  await findings.eventually("cluster drain", [last.id, ...cluster]);
   await last.end("SIGTERM");
-  await eventually("the broker to be let go", async () => {
-    await findings.json("cluster remove", [last.id, ...cluster]);
-    return true;
-  });
+  await findings.eventually("cluster remove", [last.id, ...cluster]);
   await findings.exit("cluster remove", "refused", [last.id, ...cluster]);
   await findings.json("cluster rebalance", cluster);
   await findings.exit("cluster recover", "refused", ["t/0", "--dry-run", ...cluster]);
@@ -176,8 +171,18 @@ export async function onOwnProcesses(
     findings.keys(command, stdout);
   };
   const html = join(folder, "chaos.html");
-  await run("chaos", ["--workload", "register", "--duration", "1s", "--html", html]);
-  await run("bench failover", ["--runs", "1"]);
+  await run("chaos", [
+    "--workload",
+    "register",
+    "--chaos",
+    "kill",
+    "--duration",
+    "1s",
+    "--html",
+    html,
+  ]);
+  // It gives up where its topic takes three seconds.
+  await eventually("a failover", () => run("bench failover", ["--runs", "1"]).then(() => true));
   const base = String(freePort() + 100);
   const data = join(folder, "up");
   const up = await own.start(["up", "--data", data, "--base-port", base, "--json"]);

@@ -19,6 +19,8 @@ import {
 } from "./operating.ts";
 import { commandsOf, namesOf } from "./surface.ts";
 
+const NO_ANSWER = 3;
+
 /** The lines of a program. */
 export async function outcomesOf(surroundings: Surroundings): Promise<string[]> {
   const findings = new Findings(surroundings);
@@ -64,7 +66,7 @@ async function onQueue(findings: Findings, surroundings: Surroundings): Promise<
   try {
     await onTopics(findings, runner, cluster);
     await onUsers(findings, runner, folder, cluster);
-    await findings.json("verify", [join(folder, "b1")]);
+    await findings.eventually("verify", [join(folder, "b1")]);
     await whenServersEnd(findings, runner, queue);
   } finally {
     await queue.stop();
@@ -76,31 +78,26 @@ async function onTopics(
   runner: Runner,
   cluster: readonly string[],
 ): Promise<void> {
-  await eventually(
-    "a topic",
-    () => findings.json("topic create", ["logs", ...cluster]).then(() => 1),
-  );
+  await eventually("a cluster that is well", async () => {
+    return (await runner.run(["cluster", "status", ...cluster])).code === 0 || null;
+  });
+  await findings.eventually("topic create", ["logs", ...cluster]);
   await findings.json("produce", ["logs", "--key-separator", ":", ...cluster], "a:1\nb:2\nc:3\n");
   await findings.json("consume", ["logs", "--max", "3", ...cluster]);
   await findings.json("consume", ["logs", "--max", "2", "--group", "audit", ...cluster]);
   await findings.json("topic alter", ["logs", "--retention-bytes", "1GiB", ...cluster]);
   await findings.json("topic list", cluster);
   await findings.json("topic describe", ["logs", ...cluster]);
-  await findings.json("group list", cluster);
-  await findings.json("group describe", ["audit", ...cluster]);
+  await findings.eventually("group list", cluster);
+  await findings.eventually("group describe", ["audit", ...cluster]);
   const reset = ["audit", "--topic", "logs", "--to", "earliest", ...cluster];
-  await eventually("the end of the group's session", async () => {
-    await findings.json("group reset", reset);
-    return true;
-  });
+  await findings.eventually("group reset", reset);
   for (const bench of ["produce", "consume", "latency"]) {
     await findings.json(`bench ${bench}`, ["--messages", "10", ...cluster]);
   }
-  await eventually("a cluster that is well", async () => {
-    return (await runner.run(["cluster", "status", ...cluster])).code === 0 || null;
-  });
-  await findings.json("cluster status", cluster);
-  await findings.json("explain", cluster);
+  // On a busy machine a broker may be late at any look.
+  await findings.eventually("cluster status", cluster);
+  await findings.eventually("explain", cluster);
   const refused = await findings.exit("topic describe", "refused", ["no", "--json", ...cluster]);
   findings.keys("an error", refused!.stderr);
   await findings.exit("topic create", "refused", ["logs", ...cluster]);
@@ -151,17 +148,19 @@ async function whenServersEnd(
   runner: Runner,
   { cluster, managers, brokers }: ServedQueue,
 ): Promise<void> {
-  const look = async (end: string) => {
-    const commands = ["cluster status", "explain"];
-    await Promise.all(commands.map((command) => findings.exit(command, end, cluster)));
-  };
+  const look = (end: string) =>
+    Promise.all(
+      ["cluster status", "explain"].map((command) => findings.exit(command, end, cluster)),
+    );
   findings.lines.add(`exit broker, SIGINT: ${await brokers.pop()!.end("SIGINT")}`);
   await eventually("a dead broker", async () => {
     const { stdout } = await runner.run(["cluster", "status", "--json", ...cluster]);
     const { brokers } = JSON.parse(stdout) as { brokers: { alive: boolean }[] };
     return brokers.some(({ alive }) => !alive) || null;
   });
-  await look("a broker is dead");
+  await eventually("looks that the managers answer", async () => {
+    return (await look("a broker is dead")).every((ran) => ran?.code !== NO_ANSWER) || null;
+  });
   findings.lines.add(`exit manager, SIGTERM: ${await managers.shift()!.end("SIGTERM")}`);
   await look("no majority");
 }

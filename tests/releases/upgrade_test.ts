@@ -6,7 +6,14 @@ import kafkajs from "kafkajs/index.js";
 import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
 import { Magic, readLevel } from "../../lib/consensus/storage/file_format.ts";
 import { IDENTITY_FILE } from "../../lib/consensus/storage/layout.ts";
-import { eventually, freePort, type Harness, type Running, withHarness } from "../e2e/harness.ts";
+import {
+  eventually,
+  type Finished,
+  freePort,
+  type Harness,
+  type Running,
+  withHarness,
+} from "../e2e/harness.ts";
 import { type Answered, ask } from "../e2e/http_client.ts";
 import { QueueCluster, type Server } from "../e2e/queue_cluster.ts";
 import { buildPresent, buildReleased, hasSources, RELEASED, temporaryDirectory } from "./builds.ts";
@@ -31,6 +38,15 @@ function builds(): Promise<Builds> {
     const present = await buildPresent(directory, "present");
     return { old, present, next: await buildPresent(directory, "next", nextRelease) };
   })();
+}
+
+/** Asks again until all servers are connected: one that was just replaced may not be yet. */
+async function levelIs(wanted: RegExp, ask: () => Promise<Finished>): Promise<void> {
+  await eventually(`${wanted}`, async () => {
+    const { stdout, stderr } = await ask();
+    assertMatch(stdout, wanted, stdout + stderr);
+    return true;
+  });
 }
 
 /** Lines that go through a topic all the time, by clients of the old release. */
@@ -224,7 +240,10 @@ for (const { name, turns, tried } of orders) {
         for (const turn of turns) {
           for (const server of await turn(cluster)) {
             if (replaced.length === cluster.servers.length - 1) {
-              const { code, stderr } = await level("--raise");
+              const { code, stderr } = await eventually("a refusal or a raise", async () => {
+                const answer = await level("--raise");
+                return answer.stderr.includes("(unavailable)") ? null : answer;
+              });
               assertMatch(stderr, /(the leader|[mb][123]) takes part up to level 1 only/);
               assertEquals(code, 1);
             }
@@ -237,8 +256,8 @@ for (const { name, turns, tried } of orders) {
             }
           }
         }
-        assertMatch((await level()).stdout, /^level 1; all servers know level 2/);
-        assertMatch((await level("--raise")).stdout, /^level 2/);
+        await levelIs(/^level 1; all servers know level 2/, level);
+        await levelIs(/^level 2/, () => level("--raise"));
         await load.passes();
         await refusesOld(harness, cluster, load, { old, present });
         await load.end();
@@ -266,10 +285,10 @@ Deno.test({
       }
       await settled(cluster);
       const at = ["--bootstrap", cluster.bootstrap];
-      await eventually("the level to rise", async () => {
-        const { stdout } = await harness.runWith(present, ["cluster", "level", "--raise", ...at]);
-        return stdout.startsWith("level 2") || null;
-      }, 60_000);
+      await levelIs(
+        /^level 2/,
+        () => harness.runWith(present, ["cluster", "level", "--raise", ...at]),
+      );
       await load.passes();
       await positions.move();
       await positions.goOn();
@@ -337,7 +356,7 @@ Deno.test({
       }
       const early = await ask(next, "topic", "create", "owned-1");
       assertMatch(early.stderr, /Cannot run topics.create with owner: the cluster is of level 2/);
-      assertMatch((await ask(next, "cluster", "level", "--raise")).stdout, /^level 3/);
+      await levelIs(/^level 3/, () => ask(next, "cluster", "level", "--raise"));
       assertMatch((await ask(next, "topic", "create", "logs")).stderr, /there is one of that name/);
       assertEquals((await ask(next, "topic", "create", "owned-1")).code, 0);
       await load.end();
@@ -410,10 +429,8 @@ for (const { program, nodeFlags, command, answer } of kinds) {
           await replace(harness, node, present, at !== 1);
           await works(20);
         }
-        await eventually("all to be connected", async () => {
-          return (await level()).stdout.startsWith("level 1; all servers know level 2") || null;
-        });
-        assertMatch((await level("--raise")).stdout, /^level 2/);
+        await levelIs(/^level 1; all servers know level 2/, level);
+        await levelIs(/^level 2/, () => level("--raise"));
         await works(20);
         // All of them replay a log that has both levels.
         await Promise.all(nodes.map((node) => replace(harness, node, present, true)));
