@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import axe, { type AxeResults } from "axe-core";
 import { type Browser, type BrowserContext, chromium, type Page } from "playwright-core";
+import { PATIENCE_MS } from "../e2e/harness.ts";
 
 export async function withBrowser(path: string, test: (browser: Browser) => Promise<void>) {
   // Chromium's own sandbox does not start for root, as in containers.
@@ -27,18 +28,32 @@ export function complaintsOf(page: Page): readonly string[] {
 
 export async function openPage(context: BrowserContext, url: string) {
   const page = await context.newPage();
+  page.setDefaultTimeout(2 * PATIENCE_MS);
   const errors = complaintsOf(page);
   await page.goto(url);
   return { page, errors };
 }
 
+/** A live page may be dimmed for a moment, when its news are late. */
+const LOOKS = 3;
+
 /** Fails with the serious findings of axe-core: contrast, names, roles, keyboard. */
 export async function assertAccessible(page: Page, what: string): Promise<void> {
+  // Colours that fade have no contrast to speak of.
+  await page.emulateMedia({ reducedMotion: "reduce" });
   // As scripts of the debugger, which the page's own policy does not concern.
   await page.evaluate(axe.source);
+  let findings = await seriousFindings(page);
+  for (let look = 1; look < LOOKS && findings.length > 0; look += 1) {
+    await page.waitForSelector("main.lost", { state: "detached" });
+    findings = await seriousFindings(page);
+  }
+  assertEquals(findings, [], what);
+}
+
+async function seriousFindings(page: Page): Promise<string[]> {
   const { violations } = await page.evaluate<AxeResults>("axe.run(document)");
-  const findings = violations
+  return violations
     .filter(({ impact }) => impact === "serious" || impact === "critical")
     .flatMap(({ id, nodes }) => nodes.map(({ html }) => `${id}: ${html.slice(0, 160)}`));
-  assertEquals(findings, [], what);
 }

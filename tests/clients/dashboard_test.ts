@@ -1,10 +1,10 @@
 /** The dashboard in a real browser, on a real cluster. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { assertAccessible, openPage, withBrowser } from "./browser.ts";
 import { findChromium } from "../programs.ts";
-import { nowMs, withHarness } from "../e2e/harness.ts";
+import { eventually, nowMs, PATIENCE_MS, withHarness } from "../e2e/harness.ts";
 import { ask } from "../e2e/http_client.ts";
 import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
 
@@ -62,10 +62,11 @@ Deno.test({
         const { page } = await openPage(context, `http://${http}/#/topics/logs/0`);
         await page.waitForSelector(".messages pre");
         assert((await page.textContent(".messages pre"))!.startsWith("line "));
+        // Only the last entries are shown, and each new leader has written one meanwhile.
+        await cluster.done(["produce", "logs", "--partition", "0"], "the last\n");
         await page.goto(`http://${http}/#/raft/logs/0`);
         await page.waitForSelector(".node.leader");
-        const entries = await page.textContent(".entries");
-        assert(/\d+ messages? at offset 0/.test(entries!), entries!);
+        await page.waitForSelector(".entries:has-text('1 message at offset 500')");
         await page.click("text=Pause");
         await page.click("text=Step back");
         await page.goto(`http://${http}/#/operations`);
@@ -81,6 +82,7 @@ Deno.test({
         await page.click(`${lead} .plan button.main`);
         assert((await page.textContent(`${lead} .note.done`))!.includes("b2 is to lead logs/0"));
         const reset = "section:has-text('Reset a group')";
+        await page.selectOption(`${reset} select[name=group]`, "billing");
         await page.click(`${reset} form button`);
         const rewind = await page.textContent(`${reset} .plan`);
         assert(rewind!.includes("trilog group reset billing --topic logs --to earliest"), rewind!);
@@ -107,7 +109,9 @@ Deno.test({
   ignore,
   fn: async () => {
     await withHarness(async (harness) => {
-      const cluster = new QueueCluster(harness, { http: true });
+      // What is shown is known before the managers declare a death.
+      const managerFlags = ["--time-to-dead", "10m"];
+      const cluster = new QueueCluster(harness, { http: true, managerFlags });
       await cluster.ready();
       const { http, process } = cluster.managers[0];
       await withBrowser(path!, async (browser) => {
@@ -117,16 +121,16 @@ Deno.test({
         for (const { page } of tabs) await page.waitForSelector(".headline.fine");
         const killedMs = nowMs();
         cluster.brokers[1].process.signal("SIGKILL");
-        await tabs[7].page.waitForSelector(".headline.suspect");
+        await tabs[7].page.waitForSelector(".headline.suspect:has-text('Broker b2 may be down')");
         console.log(`suspect after ${Math.round(nowMs() - killedMs)} ms`);
-        const headline = await tabs[7].page.textContent(".headline");
-        assert(/Broker b2 may be down/.test(headline!), headline!);
         const history = (await openPage(context, `http://${http}/#/history`)).page;
         await history.waitForSelector(".timeline .down");
-        await history.focus(".timeline svg");
-        await history.keyboard.press("ArrowLeft");
-        const then = await history.textContent(".headline");
-        assert(/Broker b2 (may be down|is dead)/.test(then!), then!);
+        // The last moment that is kept may be one of a server that was slow.
+        await eventually("the past to have it", async () => {
+          for (const key of ["End", "ArrowLeft"]) await history.press(".timeline svg", key);
+          assertMatch((await history.textContent(".headline"))!, /\d: .*Broker b2 may be down/s);
+          return true;
+        }, 2 * PATIENCE_MS);
         await history.close();
         for (const { process } of cluster.managers.slice(1)) process.signal("SIGKILL");
         await tabs[7].page.waitForSelector(".headline:has-text('The managers have no majority')");

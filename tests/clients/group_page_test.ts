@@ -30,8 +30,7 @@ Deno.test({
           const context = await browser.newContext({ colorScheme, viewport });
           const { page, errors } = await openPage(context, url);
           await page.waitForSelector(".node.leader");
-          const entries = await page.textContent(".entries");
-          assert(entries!.includes("deposit 5.00 to alice"), entries!);
+          await page.waitForSelector(".entries:has-text('deposit 5.00 to alice')");
           await assertAccessible(page, colorScheme);
           assertEquals(errors, []);
           await context.close();
@@ -39,9 +38,9 @@ Deno.test({
         const { page } = await openPage(await browser.newContext(), url);
         await page.waitForSelector(".headline.fine");
         await cluster.kill("a2", "a3");
-        await page.waitForSelector(".headline.trouble");
-        const headline = await page.textContent(".headline");
-        assert(headline!.includes("There is no majority: 2 of 3 nodes are needed"), headline!);
+        const headline = await page.textContent(
+          ".headline.trouble:has-text('There is no majority: 2 of 3 nodes are needed')",
+        );
         const { findings } = await cluster.at("a1").done("explain");
         assert(headline!.includes(findings[0].text), "the page and the command say the same");
       });
@@ -60,7 +59,11 @@ Deno.test({
       // With leases the leader goes on sending heartbeats.
       const flags = ["--http", "127.0.0.1:0", "--reads", "lease", ...login];
       const cluster = await KvCluster.start(harness, 3, flags);
-      const set = await cluster.run(["k1"], ["set", "color", "blue"], login);
+      const set = await cluster.run(["k1"], ["set", "color", "blue"], [
+        ...login,
+        "--timeout",
+        "60s",
+      ]);
       assertEquals([set.stdout, set.code], ["ok\n", 0], set.stderr);
       const client = await harness.run(["token", "client", ...login]);
       await withBrowser(path!, async (browser) => {

@@ -11,7 +11,7 @@ from kafka import KafkaConsumer
 _, servers, group = sys.argv
 consumer = KafkaConsumer('t', bootstrap_servers=servers.split(','), group_id=group,
     auto_offset_reset='earliest', session_timeout_ms=6000, heartbeat_interval_ms=500,
-    auto_commit_interval_ms=200)
+    auto_commit_interval_ms=200, api_version_auto_timeout_ms=60000)
 for message in consumer:
     print(message.partition, message.offset, flush=True)
 `;

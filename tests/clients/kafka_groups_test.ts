@@ -27,6 +27,13 @@ async function started(harness: Harness) {
   return { cluster, servers, produce, sent: () => sent };
 }
 
+async function allCommitted(cluster: QueueCluster, group: string): Promise<void> {
+  await eventually("all of it to be committed", async () => {
+    const { partitions } = await describeGroup(cluster, group);
+    return partitions.every(({ lag }) => lag === 0) || null;
+  });
+}
+
 /** A member for each name in `clients` joins; the first is killed, and the others take over. */
 async function shareAndReplace(
   harness: Harness,
@@ -49,10 +56,7 @@ async function shareAndReplace(
   await allSeen();
   const { members: left } = await settled(cluster, group, others.length);
   assertEquals(left.length, others.length);
-  await eventually("all of it to be committed", async () => {
-    const { partitions } = await describeGroup(cluster, group);
-    return partitions.every(({ lag }) => lag === 0) || null;
-  });
+  await allCommitted(cluster, group);
   await Promise.all(others.map((member) => member.kill()));
 }
 
@@ -121,6 +125,7 @@ Deno.test("kafkajs goes on where the group was, also while a broker and a manage
     await (await cluster.leadingManager()).process.kill();
     await produce(200);
     await allSeen();
+    await allCommitted(cluster, "js");
     // Where it is stopped while it changes the brokers that it fetches from, kafkajs never ends.
     await sleep(SETTLING_MS);
     await consumer.stop();

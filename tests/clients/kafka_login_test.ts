@@ -14,7 +14,8 @@ import sys
 from kafka import KafkaProducer
 _, servers, topic, mechanism, user, password = sys.argv
 producer = KafkaProducer(bootstrap_servers=servers.split(","), sasl_mechanism=mechanism,
-    security_protocol="SASL_PLAINTEXT", sasl_plain_username=user, sasl_plain_password=password)
+    security_protocol="SASL_PLAINTEXT", sasl_plain_username=user, sasl_plain_password=password,
+    api_version_auto_timeout_ms=60000, retries=100)
 producer.send(topic, b"by " + mechanism.encode()).get(30)
 `;
 
@@ -49,7 +50,9 @@ async function kcat(
     ? []
     : ["security.protocol=SASL_PLAINTEXT", `sasl.mechanisms=${mechanism}`, "sasl.username=shop"]
       .concat(`sasl.password=${password}`).flatMap((setting) => ["-X", setting]);
-  const flags = ["-P", "-t", topic, "-X", "message.timeout.ms=8000", ...login];
+  // Without a login it tries until this time is over.
+  const timeout = `message.timeout.ms=${mechanism === null ? 8_000 : 50_000}`;
+  const flags = ["-P", "-t", topic, "-X", timeout, ...login];
   const process = harness.startCommand(program, "-b", servers, ...flags);
   await process.write(`by ${mechanism}\n`);
   await process.endInput();

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
-import { KEYS } from "./kafka/client.ts";
+import { type KafkaClient, KEYS, withoutRepeats } from "./kafka/client.ts";
 import { kafkaClients } from "./kafka/present.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 
@@ -17,21 +17,21 @@ async function started(harness: Harness) {
   return { cluster, clients: await kafkaClients(harness, { servers, login: null }) };
 }
 
-/** The values of a topic by key, as trilog's own client reads them. */
-async function valuesByKey(cluster: QueueCluster, topic: string): Promise<Map<string, string[]>> {
+/** The values that a client wrote to a topic by key, as trilog's own client reads them. */
+async function valuesByKey(
+  cluster: QueueCluster,
+  client: KafkaClient,
+  topic: string,
+): Promise<Map<string, string[]>> {
   const values = new Map<string, string[]>();
   const lines = await cluster.done(["consume", topic, "--format", "%k %s\n"]);
-  for (const line of lines.trimEnd().split("\n")) {
+  for (const line of withoutRepeats(client, lines.trimEnd().split("\n"))) {
     const [key, ...words] = line.split(" ");
     const own = values.get(key) ?? [];
     own.push(words.join(" "));
     values.set(key, own);
   }
   return values;
-}
-
-function withoutRepeats(values: Map<string, string[]>): Map<string, string[]> {
-  return new Map([...values].map(([key, own]) => [key, [...new Set(own)]]));
 }
 
 /** What `count` messages are for each key, in order. */
@@ -57,7 +57,8 @@ Deno.test("what Kafka clients write in every compression is read as it was sent"
         const load = { topic, codec, first, count: next - first, pauseMs: 0 };
         assertEquals(await client.produce(load), "failed 0", `${topic} with ${codec}`);
       }
-      assertEquals(sorted(await valuesByKey(cluster, topic)), sorted(expectedByKey(MESSAGES)));
+      const values = await valuesByKey(cluster, client, topic);
+      assertEquals(sorted(values), sorted(expectedByKey(MESSAGES)));
     }
   });
 });
@@ -79,10 +80,8 @@ Deno.test("producers of Kafka clients go on when the leading broker is killed (-
     await leader.process.kill();
     assertEquals(await Promise.all(outcomes), names.map(() => "failed 0"));
     for (const name of names) {
-      const values = await valuesByKey(cluster, name);
-      // A client that is not idempotent may have sent a batch twice.
-      const own = clients.get(name)!.isIdempotent ? values : withoutRepeats(values);
-      assertEquals(sorted(own), sorted(expectedByKey(count)), name);
+      const values = await valuesByKey(cluster, clients.get(name)!, name);
+      assertEquals(sorted(values), sorted(expectedByKey(count)), name);
     }
   });
 });

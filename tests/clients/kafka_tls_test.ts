@@ -4,6 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { type Harness, withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
+import { withoutRepeats } from "./kafka/client.ts";
 import { kafkaClients } from "./kafka/present.ts";
 
 /** A cluster as docs/security.md makes it, and the files that its clients need. */
@@ -38,7 +39,7 @@ Deno.test("Kafka clients log in over TLS with the token for clients, and so does
     for (const [topic, client] of await kafkaClients(harness, { servers, login })) {
       const load = { topic, codec: "none", first: 0, count: 100, pauseMs: 0 };
       assertEquals(await client.produce(load), "failed 0", topic);
-      assertEquals((await client.since(topic, 0)).length, 100, topic);
+      assertEquals(withoutRepeats(client, await client.since(topic, 0)).length, 100, topic);
     }
 
     const source = new QueueCluster(harness, { managers: 1 });

@@ -164,13 +164,21 @@ test(
     await produce();
     const second = count();
     await answer(second, /^a 1500 1500 /);
+    const committed = async () =>
+      linesOf(await cluster.done(["consume", "totals", "--json"]))
+        .map((line) => JSON.parse(line))
+        .filter(({ key }) => key === "a")
+        .map(({ value }) => Number(value));
+    // It answers with what it has not committed, too.
+    await eventually(
+      "the last total",
+      async () => (await committed()).includes(1_500) || null,
+      START_MS,
+    );
     await second.endInput();
     assertEquals(await second.status(START_MS), 0);
     // What was counted and not committed is not there, so no total comes twice.
-    const totals = linesOf(await cluster.done(["consume", "totals", "--json"]))
-      .map((line) => JSON.parse(line))
-      .filter(({ key }) => key === "a")
-      .map(({ value }) => Number(value));
+    const totals = await committed();
     assert(totals.every((total, at) => at === 0 || total > totals[at - 1]), totals.join());
     assertEquals(totals.at(-1), 1_500);
   },

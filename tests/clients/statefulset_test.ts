@@ -107,6 +107,11 @@ Deno.test({
       assertEquals(await pods.isReady(0), false);
       pods.resolve();
       await pods.allReady();
+      // A pod is ready before its broker has registered.
+      await eventually("three brokers", async () => {
+        const { brokers } = JSON.parse(await pods.client(["cluster", "status", "--json"]));
+        return brokers.length === PODS.length || null;
+      });
       await pods.client(["topic", "create", "t"]);
       await pods.client(["produce", "t"], "kept\n");
       await servers[1].kill();

@@ -39,6 +39,11 @@ export interface KafkaClient {
   readonly removeGroup: ((group: string) => Promise<string>) | null;
 }
 
+/** What a client has written, without what it may have sent twice when a leader changed. */
+export function withoutRepeats(client: KafkaClient, values: readonly string[]): readonly string[] {
+  return client.isIdempotent ? values : [...new Set(values)];
+}
+
 /** Longest time for a program, on a busy machine. */
 const PROGRAM_MS = 180_000;
 

@@ -19,6 +19,18 @@ async function run(command: string, ...args: string[]): Promise<boolean> {
   return (await new Deno.Command(command, { args, ...stdio }).output()).success;
 }
 
+/** Only where a source has changed: programs of other tests may be loading the classes. */
+async function compile(javac: string, sources: string, place: string): Promise<void> {
+  const files = [...Deno.readDirSync(sources)].map(({ name }) => join(sources, name))
+    .filter((path) => path.endsWith(".java")).sort();
+  const text = files.map((path) => Deno.readTextFileSync(path)).join("");
+  const compiled = join(place, "classes", "sources.txt");
+  if (existsSync(compiled) && Deno.readTextFileSync(compiled) === text) return;
+  const isCompiled = await run(javac, "-cp", `${place}/*`, "-d", `${place}/classes`, ...files);
+  if (!isCompiled) throw new Error(`javac refuses ${sources}`);
+  Deno.writeTextFileSync(compiled, text);
+}
+
 /**
  * What starts a class of these programs; null, after a line that says what is missing, where this machine
  * cannot. Fetches the libraries once.
@@ -29,10 +41,13 @@ export async function findJavaPrograms(
   const { library, options } = PROGRAMS[name];
   const sources = join(import.meta.dirname!, name);
   const place = join(import.meta.dirname!, "../../../dist", `kafka-${name}`);
-  const classes = join(place, "classes");
   const java = findProgram("java");
   const javac = findProgram("javac");
   if (java === null || javac === null) return null;
+  // Test files run side by side: none may find a library or a class that is half written.
+  Deno.mkdirSync(place, { recursive: true });
+  using lock = Deno.openSync(join(place, "lock"), { create: true, write: true });
+  await lock.lock(true);
   if (!existsSync(join(place, library))) {
     const mvn = findProgram("mvn");
     if (mvn === null) return null;
@@ -42,11 +57,8 @@ export async function findJavaPrograms(
       return null;
     }
   }
-  const files = [...Deno.readDirSync(sources)].map(({ name }) => join(sources, name))
-    .filter((path) => path.endsWith(".java"));
-  const isCompiled = await run(javac, "-cp", `${place}/*`, "-d", classes, ...files);
-  if (!isCompiled) throw new Error(`javac refuses ${sources}`);
+  await compile(javac, sources, place);
   // Small heaps and quick starts: several of these run beside a cluster.
   const machine = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", ...options];
-  return [java, ...machine, "-cp", `${classes}:${place}/*`];
+  return [java, ...machine, "-cp", `${place}/classes:${place}/*`];
 }

@@ -12,7 +12,13 @@ const TOPIC = 2;
 
 function kafkaOf({ servers, login }: Connection) {
   const brokers = servers.split(",");
-  const common = { clientId: "test", brokers, logLevel: logLevel.NOTHING };
+  // By default a connection has one second, with its handshake.
+  const common = {
+    clientId: "test",
+    brokers,
+    logLevel: logLevel.NOTHING,
+    connectionTimeout: 30_000,
+  };
   if (login === null) return new Kafka(common);
   const { ca, user: username, password } = login;
   const sasl = { mechanism: "plain", username, password } as const;

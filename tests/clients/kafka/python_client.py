@@ -16,7 +16,9 @@ def codecs(_):
 
 def settings(connection):
     """What a connection, as the test describes it, is in this client's words."""
-    common = {"bootstrap_servers": connection["servers"].split(",")}
+    # By default it gives up when its first answer takes two seconds.
+    common = {"bootstrap_servers": connection["servers"].split(","),
+              "api_version_auto_timeout_ms": 60000}
     login = connection["login"]
     if login is not None:
         common.update(security_protocol="SASL_SSL", ssl_cafile=login["ca"],
