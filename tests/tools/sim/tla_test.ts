@@ -22,6 +22,8 @@ const commands: CommandTable = { sim: () => import("../../../cmd/sim.ts") };
 
 async function traceOf(...words: string[]): Promise<{ status: number; lines: string[] }> {
   const path = temporaryFile("raft.jsonl");
+  // A run that is refused makes no file.
+  Deno.writeTextFileSync(path, "");
   const { status } = await runAmong(commands, "sim", ...words, "--tla", path);
   return { status, lines: Deno.readTextFileSync(path).trimEnd().split("\n") };
 }
