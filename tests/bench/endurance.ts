@@ -9,15 +9,14 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { Client } from "../../lib/queue/client/mod.ts";
 import { eventually, type Harness, nowMs, sleep, withHarness } from "../e2e/harness.ts";
 import { KvCluster } from "../e2e/kv_cluster.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { markdownTable, writeReadmeTable } from "../readme_table.ts";
+import { load, silently } from "./load.ts";
 import { memoryMiB, processorMicros } from "./processor_time.ts";
 
 const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
-const IN_FLIGHT = 1_000;
 const MIB = 1024 * 1024;
 /** What is read again after a kill: 1 GB of messages, 400 MiB of values. */
 const MESSAGES = 1_000_000;
@@ -31,28 +30,6 @@ const LEVEL_MS = 300_000;
 const IDLE_PARTITIONS = 1_000;
 const IDLE_MS = 20_000;
 
-/** Sends messages, so many at a time, until `ended`; resolves with their number. */
-async function load(
-  bootstrap: string,
-  topic: string,
-  bytes: number,
-  ended: (sent: number) => boolean,
-): Promise<number> {
-  const client = await Client.connect({ bootstrap: bootstrap.split(",") });
-  const producer = client.producer();
-  const value = new Uint8Array(bytes).fill(97);
-  let sent = 0;
-  const lane = async () => {
-    while (!ended(sent)) {
-      sent += 1;
-      await producer.send(topic, { value });
-    }
-  };
-  await Promise.all(Array.from({ length: IN_FLIGHT }, lane));
-  client.close();
-  return sent;
-}
-
 /** Memory of each server, a column a look, while a producer and a consumer are at work. */
 async function memoryUnderLoad(minutes: number): Promise<void> {
   const looks = [0, 1, 4, 10].filter((minute) => minute < minutes).concat(minutes);
@@ -61,8 +38,7 @@ async function memoryUnderLoad(minutes: number): Promise<void> {
     await cluster.ready();
     await cluster.done(["topic", "create", "load", "--retention-bytes", "256MiB"]);
     const words = ["consume", "load", "--follow", "--group", "readers", "--on-behind", "earliest"];
-    const silent = ["sh", "-c", 'exec "$0" "$@" > /dev/null', harness.binary] as const;
-    const consumer = harness.startCommand(...silent, ...words, "--bootstrap", cluster.bootstrap);
+    const consumer = silently(harness, ...words, "--bootstrap", cluster.bootstrap);
     const processes = [
       ...cluster.servers.map(({ id, process }) => ({ name: id, pid: process.pid })),
       { name: "consumer", pid: consumer.pid },

@@ -16,8 +16,8 @@ const WARMING_JOBS = 10_000;
 const FINISHED_JOBS = 100_000;
 const SINGLE_JOBS = 2_000;
 const WAITING_JOBS = 1_000_000;
-/** Time for servers to give memory back that only the load has needed. */
-const REST_MS = 5_000;
+/** Time for servers to give memory back that only the load has needed: V8 begins after 8 s. */
+const REST_MS = 20_000;
 
 const TITLES = {
   perSecond: "jobs finished a second",

@@ -1,0 +1,52 @@
+/**
+ * `deno task bench:cores`: the same load on one server with one broker process and with two, in turn.
+ * Writes a table of docs/figures.md, in a minute.
+ */
+
+import { join } from "@std/path";
+import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
+import { Servers } from "../e2e/servers.ts";
+import { markdownTable, writeReadmeTable } from "../readme_table.ts";
+import { figuresOf } from "./figures.ts";
+import { median } from "./peers/rows.ts";
+import { withServerMicros } from "./processor_time.ts";
+
+const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
+const CORES = [1, 2];
+const ROUNDS = 3;
+const MESSAGES = 2_000_000;
+const LOAD = ["produce", "--partitions", "8", "--in-flight", "10000", "--messages", `${MESSAGES}`];
+
+/** Gives what measures the server once. */
+async function serverWith(harness: Harness, cores: number) {
+  const servers = new Servers(harness);
+  const { pid } = await servers.started(1, "--cores", String(cores));
+  await eventually("its brokers", async () => {
+    const { brokers } = await servers.cluster.status();
+    return brokers.filter(({ alive }) => alive).length === cores || null;
+  });
+  const children = Deno.readTextFileSync(`/proc/${pid}/task/${pid}/children`).match(/\d+/g) ?? [];
+  return () =>
+    withServerMicros([pid, ...children.map(Number)], async () => ({
+      ...await figuresOf(harness, [...LOAD, "--bootstrap", servers.cluster.bootstrap]),
+      operations: MESSAGES,
+    }));
+}
+
+if (import.meta.main) {
+  await withHarness(async (harness) => {
+    const servers = await Promise.all(CORES.map((cores) => serverWith(harness, cores)));
+    const found = CORES.map((): Record<string, number>[] => []);
+    // The first round warms up.
+    for (let round = 0; round <= ROUNDS; round += 1) {
+      for (const [at, measure] of servers.entries()) found[at].push(await measure());
+    }
+    const rows = found.map(([, ...rounds], at) => [
+      CORES[at],
+      Math.round(median(rounds.map((one) => one.messagesPerSecond))).toLocaleString("en"),
+      median(rounds.map((one) => one.serverMicros)).toFixed(2),
+    ]);
+    const titles = ["`--cores`", "messages/s", "server's us a message"];
+    await writeReadmeTable("cores", markdownTable(titles, rows), FIGURES);
+  });
+}
