@@ -35,16 +35,15 @@ const SLOW = [
   "queue/metadata/simulation_test.ts",
 ];
 
-/** Kinds in the order in which they run, and how many of their files run at a time. */
-const KINDS = {
-  // One more than there are cores: some tests wait.
-  fast: CORES + 1,
-  slow: CORES + 1,
-  // Tests of real processes mostly wait.
-  promises: CORES + 1,
-  processes: 2 * CORES,
-} as const;
-type Kind = keyof typeof KINDS;
+/** In the order in which they run. */
+const KINDS = ["fast", "slow", "promises", "processes"] as const;
+type Kind = typeof KINDS[number];
+
+/**
+ * One more than there are cores: some tests wait. With more, the servers that tests start lose their
+ * leaders for want of processor time.
+ */
+const FILES_AT_ONCE = CORES + 1;
 
 /** Place of the first entry that is the file or a folder around it; -1: there is none. */
 function placeInSlow(file: string): number {
@@ -125,20 +124,20 @@ async function runAll(kind: Kind): Promise<readonly FileResult[]> {
       results.push(await run(next));
     }
   };
-  await Promise.all(Array.from({ length: KINDS[kind] }, runNext));
+  await Promise.all(Array.from({ length: FILES_AT_ONCE }, runNext));
   Deno.removeSync(directory, { recursive: true });
   return results;
 }
 
 if (import.meta.main) {
-  const unknown = Deno.args.find((name) => !Object.hasOwn(KINDS, name));
+  const unknown = Deno.args.find((name) => !KINDS.includes(name as Kind));
   if (unknown !== undefined || Deno.args.length === 0) {
-    console.error(`usage: tests/run.ts KIND..., of ${Object.keys(KINDS).join(", ")}`);
+    console.error(`usage: tests/run.ts KIND..., of ${KINDS.join(", ")}`);
     Deno.exit(2);
   }
   const startMs = performance.now();
   const results: FileResult[] = [];
-  for (const kind of Object.keys(KINDS) as Kind[]) {
+  for (const kind of KINDS) {
     if (Deno.args.includes(kind)) results.push(...await runAll(kind));
   }
   const sum = (what: keyof Counts) => results.reduce((total, result) => total + result[what], 0);

@@ -134,7 +134,7 @@ Deno.test("a broker is drained under load, interrupted and repeated, and then re
 Deno.test("a drain ends when another command cancels it, a move says for which dead broker it waits", async () => {
   await withHarness(async (harness) => {
     // The drain must begin while the stopped broker still counts as alive.
-    const cluster = await started(harness, 3, 2, ["--rebalance", "off"], "12s");
+    const cluster = await started(harness, 3, 2, ["--rebalance", "off"], "25s");
     cluster.addBroker("b4");
     await cluster.ready();
     const [, , , joined] = cluster.brokers;
