@@ -225,7 +225,7 @@ export const queueMutants: readonly Mutant[] = [
     find: "findLast(({ last }) => last.index < index);",
     put: "findLast(() => true);",
     breaks: "A trim drops the log up to the newest checkpoint.",
-    killers: ["tests/queue/broker/broker_test.ts"],
+    killers: ["tests/queue/broker/retention_test.ts"],
     seeds: [{ system: "queue", first: 1, count: 100 }],
   },
   {

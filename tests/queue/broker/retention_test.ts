@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
-import { Retention } from "../../../lib/queue/broker/retention.ts";
+import { dropTrimmed, Retention } from "../../../lib/queue/broker/retention.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { decodeCommand } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
@@ -108,4 +108,19 @@ Deno.test("a checkpoint from before the first stamp is no jump of the clock", ()
   checkpoints.list = () => [{ ...stamped, last: { index: 0, term: 0 }, timeMs: 0 }, stamped];
   retentionAt(() => nowMs).lookAfter(partition, settings);
   assertEquals(proposed, ["trim"]);
+});
+
+Deno.test("a trim drops the log up to the last checkpoint before it, not up to a newer one", () => {
+  const checkpoints = [4, 9, 14].map((index) => ({ last: { index, term: 1 } }));
+  const droppedFor = (trimmedTo: number) => {
+    let dropped: number | null = null;
+    const replica = {
+      store: { firstIndex: () => 1 },
+      checkpoints: { list: () => checkpoints },
+      trimTo: ({ last }: typeof checkpoints[0]) => dropped = last.index,
+    };
+    dropTrimmed({ machine: { trimmedTo }, replica } as unknown as ServedPartition);
+    return dropped;
+  };
+  assertEquals([4, 5, 9, 10, 15].map(droppedFor), [null, 4, 4, 9, 14]);
 });
