@@ -181,7 +181,7 @@ export async function onOwnProcesses(
     "--html",
     html,
   ]);
-  // It gives up where its topic takes three seconds.
+  // Earlier releases give up where the topic takes three seconds.
   await eventually("a failover", () => run("bench failover", ["--runs", "1"]).then(() => true));
   const base = String(freePort() + 100);
   const data = join(folder, "up");

@@ -16,6 +16,7 @@ import { LocalCluster, whenReady } from "../launch/local_cluster.ts";
 import { printFigures, rounded } from "./figures.ts";
 
 const TOPIC = "failover";
+const CREATE_MS = 30_000;
 const SETTLE_MS = 1_500;
 const WATCH_MS = 3_000;
 
@@ -70,7 +71,7 @@ async function gapsOfKills(
       partitions: 1,
       settings: { retentionBytes: 0, retentionMs: 0 },
     };
-    await client.managers.request(createTopicMethod, request, WATCH_MS);
+    await client.managers.request(createTopicMethod, request, CREATE_MS);
     const gaps = new Samples(runs);
     for (let run = 1; run <= runs; run += 1) {
       const gapMs = await gapOfOneKill(client, cluster, plan);
