@@ -42,11 +42,18 @@ export class Clients {
   ) {}
 
   /** One operation to its end; resolves with the name under which the same client asks next. */
-  async ask(process: string, terminal: Terminal, request: Request): Promise<string> {
+  async ask(
+    process: string,
+    terminal: Terminal,
+    request: Request,
+    mayAbandon = true,
+  ): Promise<string> {
     const { f, key, value } = request;
     const open = this.history.invoke({ process, f, value, ...(key === undefined ? {} : { key }) });
     let answer = await terminal.ask(request.line);
-    if (isUnknown(answer) && this.abandons()) return this.leave(process, open, answer.code);
+    if (isUnknown(answer) && mayAbandon && this.abandons()) {
+      return this.leave(process, open, answer.code);
+    }
     for (let repeats = 0; isUnknown(answer); repeats += 1) {
       if (repeats === MOST_REPEATS) return this.leave(process, open, answer.code);
       await sleep(systemClock, 100);
@@ -59,8 +66,8 @@ export class Clients {
   }
 
   /**
-   * Asks until the state is answered: what cannot be read after the last fault may be lost. Rejects
-   * with `unavailable` after `patienceMs`.
+   * Asks until there is an answer, while no fault is at work: what cannot be read then may be lost.
+   * Rejects with `unavailable` after `patienceMs`.
    */
   async demand(
     process: string,
@@ -81,13 +88,13 @@ export class Clients {
     };
     const untilMs = systemClock.monotonicMs() + patienceMs;
     for (;;) {
-      await this.ask(process, terminal, noted);
+      await this.ask(process, terminal, noted, false);
       if (answered) return;
       if (systemClock.monotonicMs() >= untilMs) break;
       await sleep(systemClock, 100);
     }
-    const state = `not answered within ${patienceMs / 1_000} s after the last fault`;
-    throw new TrilogError("unavailable", `Cannot read the state: "${request.line}" was ${state}`);
+    const state = `not answered within ${patienceMs / 1_000} s without faults`;
+    throw new TrilogError("unavailable", `Cannot go on: "${request.line}" was ${state}`);
   }
 
   private refuse(

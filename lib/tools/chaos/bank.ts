@@ -33,7 +33,7 @@ export async function startBank(scene: Scene): Promise<Workload> {
     const { ok, message } = await terminals[0].ask("accounts");
     if (!ok) throw new TrilogError("unavailable", message);
   }, OPENING_MS);
-  for (const account of ACCOUNTS) await clients.ask("manager", terminals[0], opening(account));
+  for (const account of ACCOUNTS) await clients.demand("manager", terminals[0], opening(account));
   const workers = new Workers();
   for (let customer = 1; customer <= CUSTOMERS_PER_ATM * terminals.length; customer += 1) {
     const terminal = terminals[customer % terminals.length];

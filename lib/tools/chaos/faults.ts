@@ -234,8 +234,11 @@ async function readError(
       shim.set("readsToFail", 0);
       shim.set("readsToSpare", 0);
       await sleep(systemClock, 20);
-      // Whether it can go on depends on what it was about to read.
-      if (failed() > 0 && !victim.process.runs) fleet.restart(victim);
+      // By what it was about to read it goes on, has ended, or is still ending.
+      if (failed() > 0) {
+        await fleet.kill(victim);
+        fleet.restart(victim);
+      }
       victim.wanted = true;
       await fleet.listening(victim);
       return failed() > 0;

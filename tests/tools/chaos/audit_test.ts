@@ -50,7 +50,7 @@ Deno.test("a run whose history was not decided is not counted as kept", () => {
   assertThrows(() => demandOrder(undecided), Error, "Cannot count this run: whether its history");
 });
 
-Deno.test("the last reads of a run have to be answered", async () => {
+Deno.test("the openings and the last reads of a run have to be answered", async () => {
   const history = new HistoryRecorder({ monotonicMs: () => 0 });
   const refusal = { ok: false, code: "unavailable", message: "there is no leader" };
   const terminalOf = (...answers: object[]) => {
@@ -83,7 +83,14 @@ Deno.test("the last reads of a run have to be answered", async () => {
     null,
   ]]);
   const silent = () => clients.demand("reader", terminalOf(refusal), read, 0);
-  await assertRejects(silent, Error, 'Cannot read the state: "get k" was not answered');
+  await assertRejects(silent, Error, 'Cannot go on: "get k" was not answered');
+
+  // An opening deposit that was left unknown and asked for anew could count twice.
+  const unknown = terminalOf({ ok: false, code: "outcome_unknown", requestId: "r" });
+  const repeats = terminalOf({ ok: true, value: "1" });
+  const eager = Object.assign(new Prng(1), { chance: () => true });
+  await new Clients(history, eager, [repeats]).demand("reader", unknown, read, 0);
+  assertEquals(history.events.at(-1)!.type, "ok");
 });
 
 Deno.test("a kind of fault that does not exist is refused with the nearest one", () => {
