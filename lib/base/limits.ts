@@ -68,7 +68,7 @@ export const limits = {
   /** Entries sent to one follower and not yet answered. */
   inflightBytes: 8 * MIB,
   inflightMessages: 64,
-  /** Entries kept in memory per group, beyond those not yet synced or applied. */
+  /** Entries that a leader keeps in memory for a follower that lags. */
   entryCacheBytes: 8 * MIB,
   /** Proposals of one group that are not yet committed. */
   uncommittedBytes: 32 * MIB,

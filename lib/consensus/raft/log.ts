@@ -1,7 +1,7 @@
 /**
  * The log as the core sees it: the terms of everything in it, and the newest entries themselves.
- * Entries that are durable and applied leave the memory once they are older than the cache is
- * large; the host reads them from its store when a follower, or this node itself, needs them.
+ * Entries that are durable and applied leave the memory unless they are about to be sent; the host
+ * reads them from its store when a follower, or this node itself, needs them.
  *
  *     base        cacheFirst                taken        last
  *      |--- terms only ---|------- entries in memory -------|
@@ -181,10 +181,12 @@ export class Log {
     return entries;
   }
 
-  /** Lets go of entries that are durable and applied, beyond `keepBytes` of them. */
-  evict(synced: Index, keepBytes: number): void {
+  /** Lets go of entries that are durable and applied, but for `keepBytes` of those from `wanted` on. */
+  evict(synced: Index, wanted: Index, keepBytes: number): void {
     const limit = Math.min(synced, this.applied);
-    while (this.cacheBytes > keepBytes && this.cacheFirst <= limit) this.dropFirst();
+    while (this.cacheFirst <= limit && (this.cacheFirst < wanted || this.cacheBytes > keepBytes)) {
+      this.dropFirst();
+    }
     this.shrink();
   }
 

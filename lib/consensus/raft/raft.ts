@@ -33,6 +33,7 @@ import { assembleReady } from "./ready.ts";
 import { onRemovalNotice } from "./removal.ts";
 import { askLeader, onReadIndexRequest, onReadIndexResponse, read, tickReads } from "./reads.ts";
 import {
+  evictEntries,
   followerUnreachable,
   onAppendResponse,
   onFetchedFor,
@@ -348,14 +349,14 @@ function onSynced(core: Core, sequence: number): void {
   core.durability.complete(sequence, core.nowMs);
   ownVoteSynced(core);
   if (core.leadership !== null) advanceCommit(core, core.leadership);
-  core.log.evict(core.durability.index, core.options.entryCacheBytes);
+  evictEntries(core);
 }
 
 function onApplied(core: Core, index: Index): void {
   const { log } = core;
   if (index <= log.applied) return;
   log.applied = Math.min(index, log.applying);
-  log.evict(core.durability.index, core.options.entryCacheBytes);
+  evictEntries(core);
 }
 
 function onFetched(core: Core, to: ReplicaId, entries: readonly Entry[]): void {

@@ -16,6 +16,19 @@ export function replicate(core: Core, leadership: Leadership): void {
   if (!leadership.sendPending) return;
   leadership.sendPending = false;
   for (const progress of leadership.progress.values()) sendTo(core, leadership, progress);
+  evictEntries(core);
+}
+
+/**
+ * Keeps only what followers that take entries have not been sent yet. A process has thousands of
+ * groups, and a small entry may keep a large buffer of the network alive.
+ */
+export function evictEntries({ log, leadership, durability, options }: Core): void {
+  let wanted = Infinity;
+  for (const { state, next } of leadership?.progress.values() ?? []) {
+    if (state === "replicate") wanted = Math.min(wanted, next);
+  }
+  log.evict(durability.index, wanted, options.entryCacheBytes);
 }
 
 function sendTo(core: Core, leadership: Leadership, progress: Progress): void {

@@ -377,7 +377,7 @@ export interface RaftOptions {
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
   readonly maxUncommittedBytes: number;
-  /** Entries that are synced, applied and older than this many bytes leave the memory. */
+  /** Of entries that are synced and applied, a leader keeps so many bytes for a follower that lags. */
   readonly entryCacheBytes: number;
   /** A leader whose own disk made no progress for this long, while others commit, steps down. */
   readonly diskStallMs: number;

@@ -73,16 +73,18 @@ Deno.test("where two logs may still match is found a whole term further down per
 Deno.test("entries leave the memory once they are durable, applied and beyond the cache's size", () => {
   const log = logOf(new Array(5_000).fill(1), 5_000);
   log.takeUnstored();
-  log.evict(5_000, 1_000);
+  log.evict(5_000, 1, 1_000);
   assertEquals(log.cacheFirst, 1, "nothing is applied yet");
   log.applied = 4_000;
-  log.evict(3_000, 1_000);
+  log.evict(3_000, 1, 1_000);
   assertEquals(log.cacheFirst, 3_001, "the rest is not durable yet");
   log.applied = 5_000;
-  log.evict(5_000, 1_000);
+  log.evict(5_000, 1, 1_000);
   assert(log.cacheBytes <= 1_000 && log.cacheBytes > 900);
   assertEquals(log.cached(log.cacheFirst)?.index, log.cacheFirst);
   assertEquals(log.slice(4_999, 5_000, Infinity).map((entry) => entry.index), [4_999, 5_000]);
+  log.evict(5_000, 4_999, 1_000);
+  assertEquals(log.cacheFirst, 4_999, "those before it are wanted no more");
 });
 
 Deno.test("a slice holds at least one entry, then as many as fit", () => {

@@ -1,6 +1,7 @@
 /** The Raft paper (extended version), sections 6 to 8, sentence by sentence: a test's name is what it says. */
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import type { Core } from "../../../lib/consensus/raft/core.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { diskOf, ELECTION_MS, targetOf } from "./disks.ts";
 import { Cluster } from "./harness.ts";
@@ -228,4 +229,23 @@ Deno.test("a node that restarts with a log far larger than its cache applies all
   cluster.advance(300);
   assertEquals(cluster.status("3").applied, cluster.status("1").applied);
   assertEquals(cluster.status("1").last.index, 1_001);
+});
+
+Deno.test("a group keeps no entries in memory that were sent and applied, also without a member", () => {
+  const cluster = new Cluster();
+  const cached = (id: string) =>
+    (cluster.node(id).raft as unknown as { core: Core }).core.log.cacheBytes;
+  const write = () => {
+    for (let count = 0; count < 20; count += 1) cluster.propose("1", "x".repeat(50));
+    cluster.advance(300);
+  };
+  cluster.elect("1");
+  write();
+  assertEquals(["1", "2", "3"].map(cached), [0, 0, 0]);
+  cluster.crash("3");
+  write();
+  assertEquals(["1", "2"].map(cached), [0, 0]);
+  cluster.restart("3");
+  cluster.advance(300);
+  assertEquals([cluster.status("3").applied, cached("1")], [41, 0]);
 });
