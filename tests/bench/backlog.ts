@@ -16,7 +16,6 @@ const MESSAGE_BYTES = 1_000;
 const GIGABYTE_MESSAGES = 1e9 / MESSAGE_BYTES;
 /** Gigabytes at which a row ends. */
 const STEPS = [1, 4, 7, 10];
-const LONGEST_MS = 1_800_000;
 
 const perSecond = (count: number, tookMs: number) =>
   Math.round(count / tookMs * 1_000).toLocaleString("en");
@@ -50,7 +49,7 @@ if (import.meta.main) {
     const words = ["consume", "backlog", "--max", String(all), "--bootstrap", cluster.bootstrap];
     const consumer = silently(harness, ...words);
     const { written, tookMs, mostMiB } = await write(cluster, () => consumer.exited);
-    if (await consumer.status(LONGEST_MS) !== 0) throw new Error(consumer.text("stderr"));
+    if (await consumer.status() !== 0) throw new Error(consumer.text("stderr"));
     rows.push(["all of that is read", written, perSecond(all, tookMs), mostMiB]);
     const titles = ["backlog", "written/s", "read/s", "most MiB of a broker"];
     await writeReadmeTable("backlog", markdownTable(titles, rows), FIGURES);

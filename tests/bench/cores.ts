@@ -7,8 +7,7 @@ import { join } from "@std/path";
 import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
 import { Servers } from "../e2e/servers.ts";
 import { markdownTable, writeReadmeTable } from "../readme_table.ts";
-import { figuresOf } from "./figures.ts";
-import { median } from "./peers/rows.ts";
+import { figuresOf, median } from "./figures.ts";
 import { withServerMicros } from "./processor_time.ts";
 
 const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");

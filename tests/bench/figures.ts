@@ -1,4 +1,4 @@
-/** What `trilog bench` prints as JSON. */
+/** What `trilog bench` prints as JSON, and the median of rounds. */
 
 import type { Harness } from "../e2e/harness.ts";
 
@@ -15,4 +15,8 @@ export async function figuresOf(
   const code = await process.status(PATIENCE_MS);
   if (code === 0) return JSON.parse(process.text("stdout"));
   throw new Error(`trilog bench ${words[0]} ended with ${code}: ${process.text("stderr")}`);
+}
+
+export function median(values: readonly number[]): number {
+  return values.toSorted((left, right) => left - right)[values.length >> 1];
 }

@@ -6,6 +6,7 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { withHarness } from "../e2e/harness.ts";
+import { median } from "./figures.ts";
 
 interface Row {
   readonly name: string;
@@ -56,10 +57,6 @@ const ROWS: readonly Row[] = [
 
 function row(name: string, args: readonly string[], field: string, unit: string): Row {
   return { name, args, field, unit };
-}
-
-function median(values: readonly number[]): number {
-  return values.toSorted((left, right) => left - right)[Math.floor(values.length / 2)];
 }
 
 if (import.meta.main) {

@@ -11,7 +11,7 @@ import { type Harness, nowMs, type Running, sleep, withHarness } from "../e2e/ha
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { Servers } from "../e2e/servers.ts";
 import { markdownTable, writeReadmeTable } from "../readme_table.ts";
-import { figuresOf } from "./figures.ts";
+import { figuresOf, median } from "./figures.ts";
 import { memoryMiB, processorMicros } from "./processor_time.ts";
 
 const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
@@ -33,7 +33,7 @@ async function medians(
   for (let round = 0; round < rounds; round += 1) {
     for (const [at, cluster] of clusters.entries()) values[at].push(await measure(cluster));
   }
-  return values.map((some) => some.sort((left, right) => left - right)[some.length >> 1]);
+  return values.map(median);
 }
 
 /** Milliseconds from the start of a server on an empty disk until it takes topics. */
@@ -45,7 +45,7 @@ async function startMs(harness: Harness, rounds: number): Promise<number> {
     times.push(nowMs() - beganMs);
     await server.terminate();
   }
-  return times.sort((left, right) => left - right)[rounds];
+  return median(times);
 }
 
 /** Percent of a core that processes take without work. */

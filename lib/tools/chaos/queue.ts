@@ -13,7 +13,6 @@ import type { Client, PartitionReader, Producer } from "../../queue/client/mod.t
 import { auditLog, type Sent } from "../check/log_audit.ts";
 import type { Recorder } from "../check/recorder.ts";
 import { counted } from "../cli/units.ts";
-
 import { QueueServers } from "./queue_servers.ts";
 import { type Scene, Workers, type Workload } from "./workload.ts";
 

@@ -4,7 +4,8 @@ import { join } from "@std/path";
 import { markdownTable, writeReadmeTable } from "../../readme_table.ts";
 import { barChart } from "./chart.ts";
 import { outputOf, type Peer } from "./peer.ts";
-import { median, PARTS, type Row, shown } from "./rows.ts";
+import { median } from "../figures.ts";
+import { PARTS, type Row, shown } from "./rows.ts";
 
 const DOCS = join(import.meta.dirname!, "../../../docs");
 const RESULTS = join(DOCS, "figures/peers.jsonl");

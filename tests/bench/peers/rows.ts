@@ -1,6 +1,7 @@
 /** What is measured of the systems, in parts that can be run alone, and how a figure reads. */
 
 import { nowMs, sleep } from "../../e2e/harness.ts";
+import { median } from "../figures.ts";
 import { memoryMiB, processorMicros } from "../processor_time.ts";
 import { hasJava, hasKcat, type KafkaClients } from "./kafka_clients.ts";
 import type { Figures, Nodes } from "./peer.ts";
@@ -177,10 +178,6 @@ export const PARTS: readonly Part[] = [
   { name: "store", peers: ["etcd"], loads: storeLoads },
   { name: "failover", peers: ALL_PEERS, loads: [failover] },
 ];
-
-export function median(values: readonly number[]): number {
-  return values.toSorted((left, right) => left - right)[values.length >> 1];
-}
 
 /** A figure as people read it. */
 export function shown(value: number, unit: Unit): string {
