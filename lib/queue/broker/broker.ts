@@ -121,6 +121,7 @@ export class Broker {
       users: this.access,
       disk,
       addressesOf: (id, node) => [this.dialAddress(id, node), node.address],
+      whyFormer: (name) => this.assignments.whyFormer(name),
       onCorrupt: (group, error) => this.rotted(group, error),
       onFatal: (error) => this.fatal(error),
       requireKnownState,

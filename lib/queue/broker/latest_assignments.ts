@@ -50,6 +50,18 @@ export class LatestAssignments {
     return this.peers.get(id)?.address;
   }
 
+  /** Why an identity of a broker of this name takes no part any more, as the managers would say. */
+  whyFormer(name: string): string | undefined {
+    if (this.version === 0) return undefined;
+    const { peers, superseded } = this.current;
+    const holder = peers.find(({ id, replicaId }) =>
+      id === name && !superseded.includes(replicaId)
+    );
+    return holder === undefined
+      ? "it was removed from the cluster"
+      : `it was replaced by ${holder.replicaId}`;
+  }
+
   /**
    * A broker as a member of a group; `known` where the managers do not name it. Names are unique
    * within a membership: a replaced identity carries the beginning of its replica id.

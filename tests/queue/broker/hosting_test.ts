@@ -1,6 +1,6 @@
 /** The life of replicas: placed, lost, moved, removed, and rebuilt. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { copySync, existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { sleep } from "../../../lib/base/clock.ts";
@@ -173,6 +173,23 @@ Deno.test("a broker whose name another one has taken ends", async () => {
   const running = cluster.get("b1");
   const fatal = await eventually("it ends", () => running.fatal);
   assertEquals((fatal as TrilogError).code, "superseded");
+  running.fatal = null;
+});
+
+Deno.test("a removed broker that meets another one before a manager learns the same", async () => {
+  await using cluster = await TestBrokers.start(2);
+  await cluster.host("b1", "b2");
+  const [removed, { address }] = [cluster.id("b2"), cluster.get("b2").broker];
+  await cluster.kill("b2");
+  cluster.managers.registered.delete(removed);
+  cluster.managers.superseded.push(removed);
+  cluster.managers.version += 1;
+  const { directory } = cluster.get("b1").broker.process;
+  await eventually("b1 hears of it", () => directory.peerRecord(removed).superseded || null);
+  cluster.managers.silent = true;
+  const running = cluster.start("b2", address);
+  const fatal = await eventually("it ends", () => running.fatal);
+  assertStringIncludes((fatal as TrilogError).message, "it was removed from the cluster");
   running.fatal = null;
 });
 
