@@ -182,7 +182,8 @@ export class RecordReader {
     private readonly seed: number,
     /** Where the file, or the part of it that counts, ends. */
     readonly limit: number,
-    private readonly windowBytes: number,
+    /** How much is read at once, at least. */
+    public windowBytes: number,
   ) {}
 
   /** The record at `position`, or null where the bytes there are not one. */

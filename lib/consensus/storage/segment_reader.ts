@@ -105,17 +105,13 @@ export class SegmentFiles {
   /** Gathers entries of one run; false when the read has enough. */
   private readRun(segment: Segment, run: Run, from: Index, gathering: Gathering): boolean {
     const path = joinPath(this.directory, segment.name);
-    const windowBytes = gathering.maxBytes - gathering.bytes + LEAST_WINDOW_BYTES;
-    const reader = new RecordReader(
-      segment.file,
-      path,
-      segment.seed,
-      run.end,
-      Math.min(windowBytes, MOST_WINDOW_BYTES),
-    );
+    const reader = new RecordReader(segment.file, path, segment.seed, run.end, 0);
     let expected = run.indexBefore(from);
     let position = run.positionBefore(from);
     while (expected <= run.last) {
+      // The record that does not fit any more must not cost a whole window.
+      const wantedBytes = Math.max(0, gathering.maxBytes - gathering.bytes) + LEAST_WINDOW_BYTES;
+      reader.windowBytes = Math.min(wantedBytes, MOST_WINDOW_BYTES);
       const record = reader.at(position);
       if (record === null) throw corrupt(path, position, "the bytes there fail their checksum");
       position = record.end;

@@ -113,7 +113,7 @@ export interface LogStore {
   /**
    * Entries from `from` on: at least one, then as many as fit in `maxBytes` of data. Empty when
    * `from` is outside the log. Ends before bytes that are not those written; throws `corrupt` when
-   * not even the first entry can be read.
+   * not even the first entry can be read. Their bytes are the caller's, who may change them.
    */
   read(from: Index, maxBytes: number): Entry[];
 

@@ -1,5 +1,5 @@
 /**
- * Hands out committed batches as they lie in the log, with offset and epoch patched into copies.
+ * Hands out committed batches as they lie in the log, with offset and epoch patched in.
  * A fetch that finds too little waits for more without costing anything until it arrives.
  */
 
@@ -202,12 +202,14 @@ export class Gathering {
 
   /** False when there is no room for more. */
   private take(entries: readonly Entry[]): boolean {
-    for (
-      const [entry, { baseOffset, count }] of holding(this.partition, entries, this.nextOffset)
-    ) {
+    const held = [...holding(this.partition, entries, this.nextOffset)];
+    const heldBytes = held.reduce((sum, [{ data }]) => sum + data.length, 0);
+    for (const [entry, { baseOffset, count }] of held) {
       const full = this.bytes > 0 && this.bytes + entry.data.length > this.maxBytes;
       if (full || !this.hasMore) return false;
-      const batch = stored(entry, baseOffset);
+      const view = stored(entry, baseOffset);
+      // A view keeps all that was read with it, of which a compacted log may need little.
+      const batch = view.buffer.byteLength > 2 * heldBytes ? view.slice() : view;
       const read = this.reads === "all" ? batch : withoutAborted(this.partition, batch);
       this.batches.push(read);
       this.bytes += read.length;
@@ -234,9 +236,9 @@ export function* holding(
   }
 }
 
-/** A batch as consumers see it: the log's own bytes are shared with replication and stay. */
+/** A batch as consumers see it. Changes the entry, which was read for this caller alone. */
 export function stored(entry: Entry, baseOffset: number): Uint8Array {
-  const batch = batchIn(entry.data).slice();
+  const batch = batchIn(entry.data);
   patchBaseOffset(batch, baseOffset, entry.term);
   return batch;
 }

@@ -177,7 +177,7 @@ export const records: Counted<Uint8Array, Uint8Array | readonly Uint8Array[]> = 
     const batches = given instanceof Uint8Array ? [given] : given;
     const length = batches.reduce((sum, batch) => sum + batch.length, 0);
     longLength.write(writer, length, format);
-    for (const batch of batches) writer.raw(batch);
+    for (const batch of batches) writer.lasting(batch);
   },
 };
 

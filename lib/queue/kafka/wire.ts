@@ -117,6 +117,8 @@ export class WireWriter {
   private bytes = new Uint8Array(FIRST_BUFFER_BYTES);
   private view = viewOf(this.bytes);
   private length = 0;
+  /** What {@link lasting} was given, each with its place in `bytes`. */
+  private readonly inserts: { readonly at: number; readonly bytes: Uint8Array }[] = [];
 
   int8(value: number): void {
     const at = this.grow(1);
@@ -160,10 +162,26 @@ export class WireWriter {
     this.bytes.set(bytes, at);
   }
 
+  /** As {@link raw}, for many bytes that stay as they are: they are copied once, at the end. */
+  lasting(bytes: Uint8Array): void {
+    this.inserts.push({ at: this.length, bytes });
+  }
+
   /** Everything written, as a frame: the first four bytes must have been left for its length. */
   finishFrame(): Uint8Array {
-    this.view.setInt32(0, this.length - FRAME_LENGTH_BYTES);
-    return this.bytes.subarray(0, this.length);
+    const length = this.inserts.reduce((sum, { bytes }) => sum + bytes.length, this.length);
+    this.view.setInt32(0, length - FRAME_LENGTH_BYTES);
+    if (length === this.length) return this.bytes.subarray(0, length);
+    const frame = new Uint8Array(length);
+    let [from, to] = [0, 0];
+    for (const { at, bytes } of this.inserts) {
+      if (at > from) frame.set(this.bytes.subarray(from, at), to);
+      frame.set(bytes, to + at - from);
+      to += at - from + bytes.length;
+      from = at;
+    }
+    frame.set(this.bytes.subarray(from, this.length), to);
+    return frame;
   }
 
   /** Where the next `length` bytes go. It may replace bytes and view: call it before using them. */

@@ -56,6 +56,16 @@ export const conformanceCases: readonly ConformanceCase[] = [
     },
   },
   {
+    name: "a reader may change what it has read",
+    run(home) {
+      const log = home.open();
+      log.append(hardState, commands(1, 3, 2));
+      for (const { data } of allEntries(log)) data.fill(0xff);
+      assertEquals(allEntries(log), commands(1, 3, 2));
+      log.close();
+    },
+  },
+  {
     name: "what was appended is read back, also after reopening",
     run(home) {
       let log = home.open();

@@ -134,7 +134,7 @@ export class MemoryLog implements LogStore {
     for (let at = from - floor - 1; at < entries.length; at += 1) {
       bytes += entries[at].data.length;
       if (result.length > 0 && bytes > maxBytes) break;
-      result.push(entries[at]);
+      result.push({ ...entries[at], data: entries[at].data.slice() });
     }
     return result;
   }

@@ -117,6 +117,15 @@ Deno.test("opening a long log reads its end, not its closed segments", () => {
   assertEquals(opened.read(37, 1), [command(37, 1, 20_000)]);
 });
 
+Deno.test("a read takes little more from the disk than it was asked for", () => {
+  const disk = new JournalDisk();
+  const log = openLog(disk, { segmentBytes: 4_000_000 });
+  for (let index = 1; index <= 100; index += 1) log.append(null, [command(index, 1, 30_000)]);
+  const before = disk.bytesRead;
+  assertEquals(log.read(1, 1_000_000).length, 33);
+  assert(disk.bytesRead - before < 1_100_000, `${disk.bytesRead - before} bytes were read`);
+});
+
 Deno.test("marks sync nothing, and repeat nothing that is stated already", () => {
   const disk = new JournalDisk();
   const log = openLog(disk, { segmentBytes: 200_000 });

@@ -172,7 +172,7 @@ export class CompactionWorld {
         const first = this.entries.findIndex(({ index }) => index === from);
         for (const entry of first < 0 ? [] : this.entries.slice(first, first + 100)) {
           if (found.length > 0 && bytes + entry.data.length > maxBytes) break;
-          found.push(entry);
+          found.push({ ...entry, data: entry.data.slice() });
           bytes += entry.data.length;
         }
         return found;

@@ -64,7 +64,7 @@ export class PartitionWorld {
     for (const entry of this.entries) {
       if (entry.index < from || entry.index >= Math.min(this.writtenTo, this.rottenFrom)) continue;
       if (found.length > 0 && bytes + entry.data.length > maxBytes) break;
-      found.push(entry);
+      found.push({ ...entry, data: entry.data.slice() });
       bytes += entry.data.length;
     }
     this.readBytes += bytes;

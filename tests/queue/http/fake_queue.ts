@@ -78,7 +78,7 @@ class FakePartition {
       },
       readBarrier: () => Promise.resolve(this.log.length),
       stampMs: () => 1_000 * (this.log.length + 1),
-      readCommitted: (from: number) => this.log.slice(from - 1, from),
+      readCommitted: (from: number) => structuredClone(this.log.slice(from - 1, from)),
     };
     const { machine } = this;
     const partition = {
