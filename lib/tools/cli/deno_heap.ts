@@ -2,7 +2,8 @@
  * Keeps the memory of a server at rest small. Young objects have twice 8 MiB (`deno_options.txt`), which
  * a busy broker needs. The garbage of heartbeats would fill these in a minute, and so keep all of it
  * resident. Collected early, it stays on the first pages, and V8 gives the others back. What outlives
- * that, V8 would let grow by 8 MiB.
+ * that, V8 lets grow to 96 MiB (the same file). It counts buffers against that limit, and with its own would
+ * collect all for each 30 MB of messages: a third of the time of a broker that is read.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";
