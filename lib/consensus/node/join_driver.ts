@@ -25,6 +25,9 @@ import type { Replica } from "../multiraft/replica.ts";
 
 export const JOIN_METHOD = "node.join";
 
+/** A refused removal is not repeated: a voter that is only busy must have time to answer. */
+const SIGN_OF_LIFE_MS = 1_500;
+
 /** The members, as the leader has them: a joining node must be able to answer them. */
 export const joinAnswerCodec = record({ membership: binary });
 
@@ -96,15 +99,15 @@ export class JoinDriver {
     this.requests.delete(name);
     if (this.changing) return;
     const nowMs = this.options.clock.monotonicMs();
-    const { electionTimeoutMs } = this.options;
+    const patienceMs = Math.max(this.options.electionTimeoutMs, SIGN_OF_LIFE_MS);
     const earlierMs = this.removals.get(name) ?? -Infinity;
-    const asked = nowMs < earlierMs + 2 * electionTimeoutMs;
+    const asked = nowMs < earlierMs + 2 * patienceMs;
     const askedMs = asked ? earlierMs : nowMs;
     if (!asked) {
       this.removals.set(name, askedMs);
       wake(replica);
     }
-    const step = planRemoval(name, replica.status(), askedMs, nowMs, electionTimeoutMs);
+    const step = planRemoval(name, replica.status(), askedMs, nowMs, patienceMs);
     if (step.kind === "wait") return;
     this.removals.delete(name);
     if (step.kind === "refuse") throw step.error;

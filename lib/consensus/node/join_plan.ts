@@ -243,7 +243,7 @@ function seconds(ms: number): string {
 
 /**
  * The membership without all identities of a name, if those that stay can go on: a majority of
- * their voters must have answered since `askedMs`, within an election timeout. `wait` until then,
+ * their voters must have answered since `askedMs`, within `patienceMs`. `wait` until then,
  * and while another change is under way.
  */
 export function planRemoval(
@@ -251,7 +251,7 @@ export function planRemoval(
   status: RaftStatus,
   askedMs: number,
   nowMs: number,
-  electionTimeoutMs: number,
+  patienceMs: number,
 ): JoinStep {
   const { membership } = status;
   if (isJoint(membership) || status.membershipIndex > status.commit) return { kind: "wait" };
@@ -265,7 +265,7 @@ export function planRemoval(
     return id === status.id || (heardMs !== null && heardMs >= askedMs);
   });
   if (2 * alive.length <= voters.length) {
-    if (nowMs < askedMs + electionTimeoutMs) return { kind: "wait" };
+    if (nowMs < askedMs + patienceMs) return { kind: "wait" };
     const silent = voters.filter((id) => !alive.includes(id))
       .map((id) => membership.nodes[id].name).sort().join(", ");
     const state = `of the ${voters.length} voters that stay only ${alive.length} answer, ` +

@@ -298,6 +298,14 @@ Deno.test("a name is removed with all its identities, whichever node is asked", 
   assertEquals(club.voters.length, 2);
 });
 
+Deno.test("a voter that is busy for a second does not have a removal refused", async () => {
+  const club = await started();
+  const [leaving, busy] = club.cluster.nodes.filter((node) => node !== club.leader);
+  busy.process.pause();
+  club.cluster.scheduler.after(1_000, "resume", () => busy.process.resume());
+  assertEquals(await club.change({ action: "remove", name: leaving.id }), "removed");
+});
+
 Deno.test("a leader that is to be removed hands over, and its invitation ends with it", async () => {
   const club = await started();
   await club.change({ action: "add", name: "n4", address: "n4:1" });
