@@ -7,8 +7,6 @@ import { eventually, freePort, type Harness, type Running, withHarness } from ".
 
 const DISK = "24m";
 const LIMIT = "4MiB";
-/** Whole segments are dropped, so that a little more is kept. */
-const MOST_KEPT = 6 * 2 ** 20;
 const NAMES = ["b1", "b2", "b3"];
 
 /** A small disk for each broker; null, with a word, where nothing may be mounted. */
@@ -55,7 +53,7 @@ Deno.test("limits make room on full disks, and a server starts where nothing is 
       harness.run([...words, "--bootstrap", manager], input);
     const done = async (words: string[], input = "") => {
       const { code, stdout, stderr } = await run(words, input);
-      assertEquals(code, 0, `${words.join(" ")}: ${stderr}`);
+      assertEquals(code, 0, `${words.join(" ")}: ${stderr}${stdout.slice(0, 2_000)}`);
       return stdout;
     };
     await eventually("a topic is made", async () => {
@@ -67,15 +65,13 @@ Deno.test("limits make room on full disks, and a server starts where nothing is 
 
     await done(["topic", "create", "unlimited"]);
     await done(["produce", "unlimited"], messages(9_000));
-    // Else retention would make room on the full disks.
-    await eventually("the limited topic has come to its limit", async () => {
-      const { partitions } = JSON.parse(await done(["cluster", "status", "--json"]));
-      const limited = partitions.find((one: { topic: string }) => one.topic === "limited");
-      return limited.sizeBytes < MOST_KEPT || null;
+    await eventually("a sound cluster", () => done(["cluster", "status"]));
+    // Retention may yet make room.
+    await eventually("full disks", async () => {
+      for (const name of NAMES) disks.get(name)!.fill();
+      const refused = await run(["produce", "unlimited", "--timeout", "1s"], messages(500));
+      return refused.code !== 0 || null;
     });
-    for (const name of NAMES) disks.get(name)!.fill();
-    const refused = await run(["produce", "unlimited", "--timeout", "1s"], messages(500));
-    assert(refused.code !== 0, "the disks are full");
     await brokers.get("b2")!.kill();
     brokers.set("b2", start("b2"));
     await brokers.get("b2")!.line("stderr", /registered/);

@@ -14,13 +14,14 @@
  * can be given a right state and the entries after it, by any other, and then judge for itself.
  *
  * The protocol:
- * - every replica keeps the checksum after each 256th entry and after each leader's first one, 32
- *   in all
+ * - every replica keeps the checksum after each 256th entry, more often among large ones, and after
+ *   each leader's first one, 32 in all
  * - a leader sends a new one to all members every 100 ms; that of the log's end once a second, and
  *   before the group quiesces
  * - a new leader asks all members after its first entry; its answers wait until a quorum agrees
  * - a leader whose log is to begin behind an unconfirmed state asks all members every 100 ms, and
- *   the trim waits until a quorum agrees; a follower asks those that a quorum lacks
+ *   the trim waits until a quorum agrees; a follower asks those that a quorum lacks, and all each
+ *   second
  * - a replica that hears another checksum asks all members every 100 ms; a leader's answers wait
  * - where a quorum of the voters agrees on another checksum, the replica ends with `diverged`
  * - where silent voters have not decided within 5 s, most of the voters that answered decide
@@ -49,6 +50,8 @@ import { verdictOn } from "./state_verdict.ts";
 
 /** The state after every so many entries is summed up, and after each leader's first entry. */
 const EVERY_ENTRIES = 256;
+/** Among large entries after about so many bytes: a small disk may be full before the 256th. */
+const EVERY_BYTES = 512 * 1024;
 /** Checksums that are remembered: a follower may be late by so many. */
 const REMEMBERED = 32;
 /** Least time between two checksums that a leader sends: of a busy group, and of a slow one. */
@@ -94,6 +97,8 @@ export class Divergence<Hosted extends Compared> {
   private readonly own = new Map<Index, number>();
   /** Index of the newest one. */
   private newest: Index = 0;
+  /** Index of the newest one that other members have, too. */
+  private shared: Index = 0;
   /** What other members said, by index, in the order of arrival. */
   private readonly others = new Map<Index, Map<ReplicaId, StateSum>>();
   /** A member has named this index, which is not applied here yet. */
@@ -163,12 +168,12 @@ export class Divergence<Hosted extends Compared> {
   }
 
   /** The machine has taken `entry`. Throws `diverged` where the state here is known to be wrong. */
-  applied({ index, kind, term }: Entry): void {
+  applied({ index, kind, term, data }: Entry): void {
     const isFirst = kind === EntryKind.noop;
-    if (index % EVERY_ENTRIES !== 0 && !isFirst && index !== this.awaited) return;
+    if (index % strideOf(data) !== 0 && !isFirst && index !== this.awaited) return;
     const { machine, raft } = this.replica;
     if (machine.checksum === undefined) return;
-    this.noteOwn(index);
+    this.noteShared(index);
     if (isFirst && raft.role === "leader" && raft.term === term) {
       this.doubt(index);
       this.sendToAll(index, true);
@@ -179,7 +184,7 @@ export class Divergence<Hosted extends Compared> {
   /** The state was replaced by that of a snapshot: what was known of the former one is void. */
   restored(): void {
     this.own.clear();
-    this.newest = 0;
+    this.newest = this.shared = 0;
   }
 
   /** A member names its checksum, or asks for the one here. Throws like {@link applied}. */
@@ -192,7 +197,7 @@ export class Divergence<Hosted extends Compared> {
     this.forgetOldest(this.others);
     const { appliedIndex } = this.replica;
     if (index > appliedIndex) this.awaited = index;
-    else if (index === appliedIndex) this.noteOwn(index);
+    else if (index === appliedIndex) this.noteShared(index);
     this.compare(index);
   }
 
@@ -219,7 +224,17 @@ export class Divergence<Hosted extends Compared> {
     else if (isLeader && this.newest > this.sent) this.sendToAll(this.newest, false);
     else if (nowMs - this.sentMs < SLOW_MS) return;
     else if (isLeader && this.replica.appliedIndex > this.sent) this.sendEnd();
-    else if (this.trimWaits && this.newest >= this.wanted) this.sendToAll(this.newest, true);
+    else if (this.trimWaits) this.askForTrim();
+  }
+
+  /**
+   * A follower whose disk is full gets no further. Members that went on remember an earlier checksum;
+   * where nothing commits without it, they stand at the same entry.
+   */
+  private askForTrim(): void {
+    for (const index of new Set([this.shared, this.latest()])) {
+      if (index >= this.wanted && this.own.has(index)) this.sendToAll(index, true);
+    }
   }
 
   private get trimWaits(): boolean {
@@ -263,6 +278,11 @@ export class Divergence<Hosted extends Compared> {
     const { appliedIndex } = this.replica;
     this.noteOwn(appliedIndex);
     return appliedIndex;
+  }
+
+  private noteShared(index: Index): void {
+    this.noteOwn(index);
+    this.shared = index;
   }
 
   private noteOwn(index: Index): void {
@@ -383,4 +403,10 @@ export class Divergence<Hosted extends Compared> {
     this.unconfirmed = null;
     this.gate.release();
   }
+}
+
+/** An entry with these bytes is summed up where its index is a multiple of this power of two. */
+function strideOf({ length }: Uint8Array): number {
+  if (length * EVERY_ENTRIES <= EVERY_BYTES) return EVERY_ENTRIES;
+  return 2 ** Math.max(0, Math.floor(Math.log2(EVERY_BYTES / length)));
 }

@@ -134,7 +134,7 @@ export class Retention {
     this.options.logger.warn("the disk is full: what the limits allow is dropped at once", {
       partition: partition.label,
       reason,
-      before: partition.startOffset,
+      before: partition.machine.offsetFrom(trimTo),
     });
   }
 }

@@ -373,6 +373,8 @@ Deno.test("no log begins behind a state that others contradict", async () => {
   cluster.restart(behind);
   await stopped(cluster, wrong, 10_000);
   await cluster.settle(Promise.all(held));
+  // A trim that met the sending of a state comes with the next checkpoint.
+  await putLong(cluster, leader);
   await cluster.until("its log begins further on", () => begins(leader) > last + 1);
 });
 
@@ -399,6 +401,31 @@ Deno.test("a trim goes up to the last confirmed state, and on when members answe
   others.forEach((node, at) => cluster.replica(node).divergence.take = answers[at]);
   await cluster.until("it goes on", () => replica.store.firstIndex() - 1 === later);
 });
+
+/** So many followers run out of room in a burst of commands, and are to make room by a trim. */
+async function trimsWhenFull(followers: number, commandBytes: number): Promise<void> {
+  const options = { newMachine: () => new Adder(), segmentBytes: 5 * commandBytes };
+  const cluster = new TestCluster(3, ["g"], 1, { ...options, compaction: "manual" });
+  const leader = await cluster.elected();
+  const full = cluster.nodes.filter((node) => node !== leader).slice(0, followers);
+  for (let count = 0; count < 40; count += 1) {
+    if (count === 30) { for (const node of full) node.disk.fill(0); }
+    cluster.replica(leader).propose(new Uint8Array(commandBytes)).catch(() => {});
+    await cluster.run(10);
+  }
+  for (const replica of full.map((node) => cluster.replica(node))) {
+    assert(replica.diskFull);
+    const base = replica.checkpoints.list()[1];
+    replica.trimTo(base);
+    await cluster.until("it has room", () => replica.store.firstIndex() > base.last.index);
+  }
+}
+
+Deno.test("two followers with full disks have their states confirmed, though nothing commits", () =>
+  trimsWhenFull(2, 1_000));
+
+Deno.test("a follower with a full disk has its state confirmed by members that went on", () =>
+  trimsWhenFull(1, 200_000));
 
 Deno.test("a trim that waited when the process ended is asked about again with the next one", async () => {
   const options = { newMachine: () => new Adder(), segmentBytes: 1_000 };
