@@ -19,10 +19,16 @@ export interface Heap {
 const MIB = 2 ** 20;
 /** One collection of the young takes under a millisecond; a busy server makes many meanwhile anyway. */
 const COLLECT_EVERY_MS = 2_000;
-/** A server is at rest when so many collections in a row have each found less garbage than this. */
-const REST = { collections: 30, bytes: 4 * MIB };
-/** All is collected for so much growth; never in a larger heap, where the pause could cost a leadership. */
-const WHOLE = { growthBytes: 1.5 * MIB, mostBytes: 32 * MIB };
+/** A server is at rest while its collections each find less garbage than this. */
+const REST_BYTES = 4 * MIB;
+/**
+ * All is collected after so many collections at rest, for so much growth: what heartbeats leave, and what
+ * a burst has left. Never in a larger heap, where the pause could cost a leadership.
+ */
+const WHOLE = [
+  { collections: 30, growthBytes: 1.5 * MIB, mostBytes: 32 * MIB },
+  { collections: 5, growthBytes: 8 * MIB, mostBytes: 64 * MIB },
+];
 
 export function keepHeapSmall(clock: Pick<Clock, "after" | "sharedDelay">, heap: Heap): Timer {
   let quiet = 0;
@@ -31,10 +37,12 @@ export function keepHeapSmall(clock: Pick<Clock, "after" | "sharedDelay">, heap:
     const beforeBytes = heap.usedBytes();
     heap.collectYoung();
     const usedBytes = heap.usedBytes();
-    quiet = beforeBytes - usedBytes < REST.bytes ? quiet + 1 : 0;
+    quiet = beforeBytes - usedBytes < REST_BYTES ? quiet + 1 : 0;
     leastBytes = Math.min(leastBytes, usedBytes);
-    const isDue = usedBytes - leastBytes > WHOLE.growthBytes && usedBytes < WHOLE.mostBytes;
-    if (quiet < REST.collections || !isDue) return;
+    const isDue = WHOLE.some(({ collections, growthBytes, mostBytes }) =>
+      quiet >= collections && usedBytes - leastBytes > growthBytes && usedBytes < mostBytes
+    );
+    if (!isDue) return;
     heap.collectAll();
     quiet = 0;
     leastBytes = heap.usedBytes();

@@ -29,6 +29,10 @@ Deno.test("a server at rest collects all when its heap has grown, and not before
   assertEquals(await collections(16, 1, 0), 0);
 });
 
+Deno.test("what a burst has left is collected after ten seconds of rest", async () => {
+  assertEquals(await collections(40, 1, 1 / 16), 2);
+});
+
 Deno.test("neither a busy server nor one with a large heap is stopped for a whole collection", async () => {
   assertEquals(await collections(16, 6, 1 / 64), 0);
   assertEquals(await collections(100, 1, 1 / 64), 0);
