@@ -4,7 +4,7 @@
  * length and count against the bytes that are there before it allocates by them.
  */
 
-import { EMPTY_BYTES, textOf, viewOf } from "../../base/bytes.ts";
+import { concatBytes, EMPTY_BYTES, textOf, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 
 /** A frame begins with the number of bytes that follow. */
@@ -117,8 +117,9 @@ export class WireWriter {
   private bytes = new Uint8Array(FIRST_BUFFER_BYTES);
   private view = viewOf(this.bytes);
   private length = 0;
-  /** What {@link lasting} was given, each with its place in `bytes`. */
-  private readonly inserts: { readonly at: number; readonly bytes: Uint8Array }[] = [];
+  /** The frame up to the last call of {@link lasting}; the rest is in `bytes` from `restAt` on. */
+  private readonly parts: Uint8Array[] = [];
+  private restAt = 0;
 
   int8(value: number): void {
     const at = this.grow(1);
@@ -164,23 +165,16 @@ export class WireWriter {
 
   /** As {@link raw}, for many bytes that stay as they are: they are copied once, at the end. */
   lasting(bytes: Uint8Array): void {
-    this.inserts.push({ at: this.length, bytes });
+    if (this.length > this.restAt) this.parts.push(this.bytes.subarray(this.restAt, this.length));
+    this.parts.push(bytes);
+    this.restAt = this.length;
   }
 
   /** Everything written, as a frame: the first four bytes must have been left for its length. */
   finishFrame(): Uint8Array {
-    const length = this.inserts.reduce((sum, { bytes }) => sum + bytes.length, this.length);
-    this.view.setInt32(0, length - FRAME_LENGTH_BYTES);
-    if (length === this.length) return this.bytes.subarray(0, length);
-    const frame = new Uint8Array(length);
-    let [from, to] = [0, 0];
-    for (const { at, bytes } of this.inserts) {
-      if (at > from) frame.set(this.bytes.subarray(from, at), to);
-      frame.set(bytes, to + at - from);
-      to += at - from + bytes.length;
-      from = at;
-    }
-    frame.set(this.bytes.subarray(from, this.length), to);
+    const rest = this.bytes.subarray(this.restAt, this.length);
+    const frame = this.parts.length === 0 ? rest : concatBytes([...this.parts, rest]);
+    viewOf(frame).setInt32(0, frame.length - FRAME_LENGTH_BYTES);
     return frame;
   }
 
