@@ -268,8 +268,8 @@ export class ServerProcess {
     if (id === null || id === directory.replicaId) return null;
     const record = directory.peerRecord(id);
     const { highestStartCounter } = record;
-    const refusal = judgeByRecord(peer, record, this.options.whyFormer?.(peer.name)) ??
-      judgeLevel(peer, directory.level);
+    const why = record.superseded ? this.options.whyFormer?.(peer.name) : undefined;
+    const refusal = judgeByRecord(peer, record, why) ?? judgeLevel(peer, directory.level);
     if (refusal !== null) return refusal;
     // One start a second for half a year. What is remembered is never lowered, so an absurd number
     // would keep the real peer out for good.
