@@ -227,6 +227,7 @@ class Round {
       for (const [entry, { baseOffset, count }] of holding(partition, entries, next)) {
         if (baseOffset >= to) return;
         next = baseOffset + count;
+        // A view would keep all that was read with it.
         const batch = stored(entry, baseOffset).slice();
         const isVoid = isAborted(partition.machine, batch);
         yield { batch, newestMs: newestIn(entry), isVoid };

@@ -29,7 +29,7 @@ Deno.test("a server at rest collects all when its heap has grown, and not before
   assertEquals(await collections(16, 1, 0), 0);
 });
 
-Deno.test("what a burst has left is collected after ten seconds of rest", async () => {
+Deno.test("a larger heap at rest is collected for each 8 MiB that it grows", async () => {
   assertEquals(await collections(40, 1, 1 / 16), 2);
 });
 
