@@ -2,15 +2,16 @@
 
 import { assertEquals } from "@std/assert";
 import { sleep, withHarness } from "../e2e/harness.ts";
-import { ask } from "../e2e/http_client.ts";
-import { QueueCluster } from "../e2e/queue_cluster.ts";
+import { PersistentClient } from "../e2e/http_client.ts";
+import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
+import { withoutRepeats } from "./kafka/client.ts";
 import { kafkaClients } from "./kafka/present.ts";
 
 Deno.test("Kafka clients read from a time on, and meet the command line and HTTP", async () => {
   await withHarness(async (harness) => {
     const cluster = new QueueCluster(harness, { http: true });
     await cluster.ready();
-    const http = cluster.managers[0].http!;
+    const http = new PersistentClient(cluster.managers.map(({ http }) => http!));
     const servers = cluster.brokers.map(({ address }) => address).join(",");
     const clients = await kafkaClients(harness, { servers, login: null });
     await cluster.createTopic("t", 2);
@@ -18,25 +19,26 @@ Deno.test("Kafka clients read from a time on, and meet the command line and HTTP
     await sleep(5);
     const timeMs = Date.now();
     await cluster.done(["produce", "t"], "by the command line\n");
-    const { producer_id } = await ask(http, "POST /producer/register", { topic: "t" });
-    const message = { topic: "t", producer_id, message: "by HTTP" };
-    await ask(http, "POST /producer/produce", message);
+    const { producer_id } = await http.done("POST /producer/register", { topic: "t" });
+    const message = { topic: "t", producer_id, message: "by HTTP", request_id: "once" };
+    await http.done("POST /producer/produce", message);
     for (const [name, client] of clients) {
       assertEquals(await client.since("t", timeMs), ["by HTTP", "by the command line"], name);
     }
 
-    const { consumer_id } = await ask(http, "POST /consumer/register", { topic: "t" });
-    const next = async () => {
-      const answer = await ask(http, "POST /consumer/consume", { topic: "t", consumer_id });
-      return answer.message as string | null;
+    const { consumer_id } = await http.done("POST /consumer/register", { topic: "t" });
+    let requests = 0;
+    const unread = async (): Promise<string[]> => {
+      const request = { topic: "t", consumer_id, request_id: `r${++requests}` };
+      const { message } = await http.done("POST /consumer/consume", request);
+      return message === null ? [] : [message, ...await unread()];
     };
-    for (let left = 3; left > 0; left -= 1) await next();
+    assertEquals((await unread()).sort(), ["by HTTP", "by the command line", "too old"]);
     for (const [name, client] of clients) {
       const load = { topic: "t", codec: "gzip", first: 0, count: 100, pauseMs: 0 };
       assertEquals(await client.produce(load), "failed 0");
-      const read = new Set<string | null>();
-      for (let left = 100; left > 0; left -= 1) read.add(await next());
-      assertEquals([read.size, read.has("line 99"), await next()], [100, true, null], name);
+      const read = withoutRepeats(client, await unread());
+      assertEquals(read.toSorted(), numberedLines(0, 100).sort(), name);
     }
   });
 });

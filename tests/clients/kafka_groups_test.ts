@@ -2,15 +2,13 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import kafkajs from "kafkajs/index.js";
 import { describeGroup, settled } from "../e2e/group_members.ts";
-import { eventually, type Harness, sleep, withHarness } from "../e2e/harness.ts";
+import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
 import { presentClients, startConsumer } from "./kafka_consumers.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 
 const PARTITIONS = 6;
 /** A member that was killed is missed after its session timeout. */
 const PATIENCE_MS = 90_000;
-/** Time for a client to learn of all new leaders. */
-const SETTLING_MS = 5_000;
 
 async function started(harness: Harness) {
   const cluster = new QueueCluster(harness);
@@ -127,8 +125,12 @@ Deno.test("kafkajs goes on where the group was, also while a broker and a manage
     await allSeen();
     await allCommitted(cluster, "js");
     // Where it is stopped while it changes the brokers that it fetches from, kafkajs never ends.
-    await sleep(SETTLING_MS);
+    // When a fetch begins, it has just found them unchanged.
+    await new Promise((resolve) => consumer.on(consumer.events.FETCH_START, resolve));
     await consumer.stop();
+    // It says only once that it leaves; a new coordinator may have to miss it.
+    const isEmpty = async () => (await describeGroup(cluster, "js")).members.length === 0 || null;
+    await eventually("the group to be empty", isEmpty);
     await produce(50);
     const rest = await cluster.done(["consume", "t", "--group", "js"]);
     assertEquals(rest.split("\n").length - 1, 50, "trilog's own client goes on there");

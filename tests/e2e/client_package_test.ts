@@ -2,13 +2,17 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { nowMs, withHarness } from "./harness.ts";
+import { withHarness } from "./harness.ts";
 import { findProgram } from "../programs.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
-/** A program that has closed its client ends; what a client left open held it for five seconds. */
-const LINGERS_MS = 4_000;
+/**
+ * A program that has closed its client ends; what a client left open held it for five seconds. It
+ * counts that time itself, in ticks of 100 ms: while a busy machine stops it, there are none.
+ */
+const TICKS = 'setInterval(() => console.log("tick"), 100).unref();';
+const MOST_TICKS = 25;
 
 const PROGRAM = `
 import { Client } from "trilog/client";
@@ -28,33 +32,17 @@ console.log("closed after offset " + offset);
 interface Finished {
   readonly code: number;
   readonly output: string;
-  /** Milliseconds from the end of its output to its exit. */
-  readonly lingeredMs: number;
 }
 
 async function run(cwd: string, command: string, ...args: string[]): Promise<Finished> {
-  const env = { NO_COLOR: "1" };
-  const options = { args, cwd, env, stdin: "null", stdout: "piped", stderr: "piped" } as const;
-  const child = new Deno.Command(command, options).spawn();
-  let spokeMs = nowMs();
-  let output = "";
-  const follow = async (stream: ReadableStream<Uint8Array>) => {
-    for await (const text of stream.pipeThrough(new TextDecoderStream())) {
-      output += text;
-      spokeMs = nowMs();
-    }
-  };
-  const [{ code }] = await Promise.all([
-    child.status,
-    follow(child.stdout),
-    follow(child.stderr),
-  ]);
-  return { code, output, lingeredMs: nowMs() - spokeMs };
+  const options = { args, cwd, env: { NO_COLOR: "1" }, stdin: "null" } as const;
+  const { code, stdout, stderr } = await new Deno.Command(command, options).output();
+  return { code, output: new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr) };
 }
 
 function programFor(bootstrap: string, group: string): string {
   return PROGRAM.replace("BOOTSTRAP", JSON.stringify(bootstrap))
-    .replace("GROUP", JSON.stringify(group));
+    .replace("GROUP", JSON.stringify(group)) + TICKS;
 }
 
 Deno.test("a project in an empty folder uses the library as a module", async () => {
@@ -65,10 +53,11 @@ Deno.test("a project in an empty folder uses the library as a module", async () 
     const cluster = new QueueCluster(harness);
     await cluster.ready();
     await cluster.createTopic("orders");
-    const endsWell = ({ code, output, lingeredMs }: Finished) => {
+    const endsWell = ({ code, output }: Finished) => {
       assertEquals(code, 0, output);
       assertStringIncludes(output, "closed after offset");
-      assert(lingeredMs < LINGERS_MS, `it lingered for ${lingeredMs} ms`);
+      const ticks = output.match(/^tick$/gm)?.length ?? 0;
+      assert(ticks <= MOST_TICKS, `it lingered for ${ticks} ticks`);
     };
 
     const project = harness.temporaryDirectory();

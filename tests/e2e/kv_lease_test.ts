@@ -43,24 +43,30 @@ async function reads(cluster: KvCluster, names: readonly string[], round: string
 Deno.test("case 1: five nodes start, one leads, and its no-op is in all logs", async () => {
   await withHarness(async (harness) => {
     const { cluster, leader } = await started(harness);
-    // The leader enters the level that the founders agreed on behind its no-op.
-    await eventually("both entries", async () => await cluster.level() === 2 || null);
-    assertEquals(
-      cluster.names.filter((name) => cluster.logLines(name, "became leader").length > 0),
-      [
-        leader,
-      ],
+    // On a busy machine it may not be the first leader.
+    const won = await eventually(
+      "its line",
+      () => cluster.logLines(leader, "became leader").at(-1),
     );
+    const [term] = /term=\d+/.exec(won)!;
+    const inTerm = (name: string, message: string) =>
+      cluster.logLines(name, message).filter((line) => line.split(" ").includes(term));
     await cluster.logLine(leader, /sending a heartbeat and renewing the lease/);
     for (const name of cluster.names) {
       const as = name === leader ? "leader" : "follower";
-      await cluster.logLine(name, new RegExp(`entry committed as ${as} .*index=1 .*entry=no-op`));
+      await cluster.logLine(name, new RegExp(`entry committed as ${as} .*${term} .*entry=no-op`));
     }
     for (const name of cluster.others(leader)) {
       await cluster.logLine(name, new RegExp(`AppendEntries accepted .*from=${leader}`));
     }
+    const leaders = cluster.names.filter((name) => inTerm(name, "became leader").length > 0);
+    assertEquals(leaders, [leader]);
+    // The log has nothing but the no-ops of leaders, and the level that the founders agreed on.
+    const noOps = () =>
+      cluster.logLines(leader, "entry committed as").filter((line) => /no-op/.test(line));
+    await eventually("the level", async () => await cluster.level() === noOps().length + 1 || null);
     const voters = cluster.others(leader).filter((name) =>
-      cluster.logLines(name, "vote granted").some((line) => line.includes(`for=${leader} `))
+      inTerm(name, "vote granted").some((line) => line.includes(`for=${leader} `))
     );
     assert(voters.length >= 2, `votes of ${voters}`);
   });

@@ -80,11 +80,14 @@ Deno.test("a log that no longer began at 0 has its offsets after a restore", asy
       await source.done(["produce", "t"], text(numberedLines(0, 2_000)));
       return (await first(source)).startOffset > 0 || null;
     });
-    // Nothing is dropped any more while the two are compared.
+    // Nothing is dropped any more, once the leader has heard of this.
     await source.done(["topic", "alter", "t", "--retention-bytes", "1GiB"]);
-    const file = join(harness.temporaryDirectory(), "t.backup");
-    await source.done(["cluster", "backup", file, "--with-data"]);
-    const expected = await everything(source, "t");
+    const { file, expected } = await eventually("a backup of a log that stays", async () => {
+      const file = join(harness.temporaryDirectory(), "t.backup");
+      const expected = await everything(source, "t");
+      await source.done(["cluster", "backup", file, "--with-data"]);
+      return (await everything(source, "t")).length === expected.length ? { file, expected } : null;
+    });
     const copy = await started(harness);
     await copy.done(["cluster", "restore", file]);
     assertEquals(await everything(copy, "t"), expected);
@@ -150,9 +153,13 @@ Deno.test("settings of topics and work groups come back; a cluster of a lower le
       );
       return { settings, lanes };
     };
-    const { lanes: [lane] } = await described(copy);
-    assertEquals([lane.finished, lane.dead, lane.open], [2, 1, 1]);
-    assertEquals(await described(copy), await described(source));
+    await eventually("both homes to know the end of the topic", async () => {
+      const [restored, original] = [await described(copy), await described(source)];
+      const [lane] = restored.lanes;
+      assertEquals([lane.finished, lane.dead, lane.open], [2, 1, 1]);
+      assertEquals(restored, original);
+      return true;
+    });
     assertStringIncludes((await work(copy, 1, "cat")).stdout, "later");
 
     const low = await started(harness, ["--max-level", "1"], ["--max-level", "1"]);

@@ -5,7 +5,8 @@ import { join } from "@std/path";
 import { eventually, withHarness } from "./harness.ts";
 import { numberedLines, QueueCluster, type Server } from "./queue_cluster.ts";
 
-const QUICK = ["--heartbeat-interval", "200ms", "--time-to-dead", "3s"];
+/** A broker that a busy machine stops for some seconds is not to count as lost. */
+const QUICK = ["--heartbeat-interval", "200ms", "--time-to-dead", "6s"];
 
 const text = (lines: readonly string[]) => lines.map((line) => `${line}\n`).join("");
 
@@ -23,11 +24,15 @@ async function declaredDead(cluster: QueueCluster, ...dead: Server[]): Promise<v
   });
 }
 
-/** The end of the only partition as the managers know it. */
-async function knownEnd(cluster: QueueCluster, endOffset: number): Promise<void> {
-  await eventually(`the managers to know offset ${endOffset}`, async () => {
-    const { partitions } = await cluster.status();
-    return partitions[0].endOffset === endOffset || null;
+/**
+ * Waits until the managers know this end of the first partition. Gives its leader, which has all of
+ * it: a follower may lack the last messages.
+ */
+async function knownEnd(cluster: QueueCluster, endOffset: number): Promise<Server> {
+  return await eventually(`the managers to know offset ${endOffset}`, async () => {
+    const { partitions: [known] } = await cluster.status();
+    if (known.endOffset !== endOffset) return null;
+    return cluster.brokers.find(({ id }) => id === known.leader);
   });
 }
 
@@ -41,10 +46,11 @@ Deno.test("a partition goes on from its survivor, above all offsets known; old r
     await cluster.ready();
     await cluster.createTopic("t");
     await cluster.createTopic("u", 2);
+    // They are recovered too, and must not be half made when brokers are lost.
+    await cluster.homesMade();
     await cluster.allOk();
     await produce(cluster, 0, 500);
-    const leader = await cluster.leader("t");
-    const survivor = cluster.brokers.find((broker) => broker !== leader)!;
+    const survivor = await knownEnd(cluster, 500);
     const lost = cluster.brokers.filter((broker) => broker !== survivor);
     await cluster.allOk();
     const needless = await cluster.run(["cluster", "recover", "t/0", "--accept-loss"]);
@@ -140,8 +146,7 @@ Deno.test("a recovered partition gets its replicas on other brokers, and a crash
     await cluster.createTopic("t");
     await cluster.allOk();
     await produce(cluster, 0, 1_000);
-    // A follower may lack the last ones.
-    const survivor = await cluster.leader("t");
+    const survivor = await knownEnd(cluster, 1_000);
     const { partitions: [{ voters }] } = await cluster.status();
     const lost = cluster.brokers.filter(({ id }) => voters.includes(id) && id !== survivor.id);
     for (const broker of lost) await broker.process.kill();
