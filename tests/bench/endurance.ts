@@ -120,7 +120,7 @@ async function writesBesideCheckpoints(cluster: KvCluster, harness: Harness): Pr
   const elections = () =>
     cluster.names.flatMap((name) => cluster.logLines(name, "became leader")).length;
   const before = elections();
-  const connect = cluster.nodes.map(({ address }) => address).join(",");
+  const connect = cluster.addresses();
   const load = ["--size", String(WRITE_BYTES), "--messages", String(WRITES)];
   const { code, stdout, stderr } = await harness.run(
     ["bench", "kv", "--connect", connect, ...load, "--json"],
@@ -150,7 +150,7 @@ async function storeRestarts(): Promise<string[][]> {
     rows.push(...await writesBesideCheckpoints(cluster, harness));
     await cluster.kill(...names);
     const restart = async () => {
-      await Promise.all(names.map((name) => cluster.restart(name)));
+      await cluster.restart(...names);
       await cluster.eventually(names, "list", "no-such-key");
     };
     const served = await secondsOf(restart());

@@ -5,11 +5,11 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { type Harness, type Running, withHarness } from "../e2e/harness.ts";
+import { assertFails, type Harness, type Running, skippedIf } from "../e2e/harness.ts";
 import { findProgram } from "../programs.ts";
 
 const unshare = findProgram("unshare (as root)", ["unshare"], ["-m", "-p", "-f", "true"]);
-const ignore = unshare === null;
+const inContainer = skippedIf(unshare === null);
 const USER = 1_234;
 
 /** Makes the root that $1 names as a container's; runs the words after it there, as process 1. */
@@ -46,64 +46,53 @@ async function installed(harness: Harness): Promise<{ root: string; trilog: stri
   return { root, trilog };
 }
 
-Deno.test({
-  name: "any user runs the container on a read-only root, and SIGTERM ends its process 1",
-  ignore,
-  fn: () =>
-    withHarness(async (harness) => {
-      const { root, trilog } = await installed(harness);
-      const stops: (() => void)[] = [];
-      using _ = { [Symbol.dispose]: () => stops.forEach((stop) => stop()) };
-      const start = (...words: string[]) => {
-        const flags = ["-m", "-p", "-f", "sh", "-c", CONTAINER, "sh", root];
-        const process = harness.startCommand(unshare!, ...flags, trilog, ...words);
-        stops.push(() => signalChild(process, "SIGKILL"));
-        return process;
-      };
-      const address = "127.0.0.1:0";
-      const server = start("server", "--listen", address, "--data", join(root, "data", "own"));
-      const { text } = await server.line("stderr", /^listening on /);
-      assertEquals(Deno.statSync(join(root, "data", "own", "broker")).uid, USER);
-      const bootstrap = ["--bootstrap", text.slice("listening on ".length)];
-      const client = start("cluster", "status", "--watch", "--json", ...bootstrap);
-      await client.line("stdout", /^\{/);
-      signalChild(client, "SIGTERM");
-      assertEquals(await client.status(), 143, client.text("stderr"));
-      signalChild(server, "SIGTERM");
-      assertEquals(await server.status(), 0, server.text("stderr"));
-    }),
+inContainer.test("any user runs the container on a read-only root, and SIGTERM ends its process 1", async (harness) => {
+  const { root, trilog } = await installed(harness);
+  const stops: (() => void)[] = [];
+  using _ = { [Symbol.dispose]: () => stops.forEach((stop) => stop()) };
+  const start = (...words: string[]) => {
+    const flags = ["-m", "-p", "-f", "sh", "-c", CONTAINER, "sh", root];
+    const process = harness.startCommand(unshare!, ...flags, trilog, ...words);
+    stops.push(() => signalChild(process, "SIGKILL"));
+    return process;
+  };
+  const address = "127.0.0.1:0";
+  const server = start("server", "--listen", address, "--data", join(root, "data", "own"));
+  const { text } = await server.line("stderr", /^listening on /);
+  assertEquals(Deno.statSync(join(root, "data", "own", "broker")).uid, USER);
+  const bootstrap = ["--bootstrap", text.slice("listening on ".length)];
+  const client = start("cluster", "status", "--watch", "--json", ...bootstrap);
+  await client.line("stdout", /^\{/);
+  signalChild(client, "SIGTERM");
+  assertEquals(await client.status(), 143, client.text("stderr"));
+  signalChild(server, "SIGTERM");
+  assertEquals(await server.status(), 0, server.text("stderr"));
 });
 
-Deno.test({
-  name: "where programs may not run nothing is unpacked, and another directory is taken",
-  ignore,
-  fn: () =>
-    withHarness(async (harness) => {
-      const root = harness.temporaryDirectory();
-      const home = join(root, "home");
-      Deno.mkdirSync(home);
-      const script = `mount -t tmpfs -o noexec tmpfs ${home} && "$0" --version; status=$?
+inContainer.test("where programs may not run nothing is unpacked, and another directory is taken", async (harness) => {
+  const root = harness.temporaryDirectory();
+  const home = join(root, "home");
+  Deno.mkdirSync(home);
+  const script = `mount -t tmpfs -o noexec tmpfs ${home} && "$0" --version; status=$?
         du -sk ${home} | cut -f 1; exit $status`;
-      const run = async (...settings: string[]) => {
-        const words = ["-m", "env", "-u", "XDG_CACHE_HOME", `TMPDIR=${root}`, ...settings];
-        const process = harness.startCommand(
-          unshare!,
-          ...words,
-          "sh",
-          "-c",
-          script,
-          harness.binary,
-        );
-        const code = await process.status();
-        const [kibibytes, version] = process.lines("stdout").toReversed();
-        assertEquals(Number(kibibytes) < 100, true, `${kibibytes} KiB were left there`);
-        return { code, version, stderr: process.text("stderr") };
-      };
-      const elsewhere = await run(`HOME=${home}`);
-      assertEquals([elsewhere.code, elsewhere.stderr], [0, ""]);
-      assertStringIncludes(elsewhere.version, "trilog ");
-      const chosen = await run(`XDG_CACHE_HOME=${home}`);
-      assertEquals(chosen.code, 1);
-      assertStringIncludes(chosen.stderr, `${home}/trilog: programs may not run there (noexec)`);
-    }),
+  const run = async (...settings: string[]) => {
+    const words = ["-m", "env", "-u", "XDG_CACHE_HOME", `TMPDIR=${root}`, ...settings];
+    const process = harness.startCommand(
+      unshare!,
+      ...words,
+      "sh",
+      "-c",
+      script,
+      harness.binary,
+    );
+    const code = await process.status();
+    const [kibibytes, version] = process.lines("stdout").toReversed();
+    assertEquals(Number(kibibytes) < 100, true, `${kibibytes} KiB were left there`);
+    return { code, version, stderr: process.text("stderr") };
+  };
+  const elsewhere = await run(`HOME=${home}`);
+  assertEquals([elsewhere.code, elsewhere.stderr], [0, ""]);
+  assertStringIncludes(elsewhere.version, "trilog ");
+  const chosen = await run(`XDG_CACHE_HOME=${home}`);
+  assertFails(chosen, 1, `${home}/trilog: programs may not run there (noexec)`);
 });

@@ -2,7 +2,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import kafkajs from "kafkajs/index.js";
 import { describeGroup, settled } from "../e2e/group_members.ts";
-import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
+import { eventually, type Harness, processes, withHarness } from "../e2e/harness.ts";
 import { presentClients, startConsumer } from "./kafka_consumers.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 
@@ -11,8 +11,7 @@ const PARTITIONS = 6;
 const PATIENCE_MS = 90_000;
 
 async function started(harness: Harness) {
-  const cluster = new QueueCluster(harness);
-  await cluster.ready();
+  const cluster = await QueueCluster.started(harness);
   await cluster.createTopic("t", PARTITIONS);
   const servers = cluster.brokers.map(({ address }) => address);
   let sent = 0;
@@ -28,7 +27,7 @@ async function started(harness: Harness) {
 async function allCommitted(cluster: QueueCluster, group: string): Promise<void> {
   await eventually("all of it to be committed", async () => {
     const { partitions } = await describeGroup(cluster, group);
-    return partitions.every(({ lag }) => lag === 0) || null;
+    return partitions.every(({ lag }) => lag === 0);
   });
 }
 
@@ -42,8 +41,7 @@ async function shareAndReplace(
   await produce(300);
   const members = clients.map((client) => startConsumer(harness, client, servers.join(","), group));
   const seen = () => new Set(members.flatMap((member) => member.lines("stdout")));
-  const allSeen = () =>
-    eventually("every message", () => seen().size === sent() || null, PATIENCE_MS);
+  const allSeen = () => eventually("every message", () => seen().size === sent(), PATIENCE_MS);
   await settled(cluster, group, clients.length);
   await produce(300);
   await allSeen();
@@ -94,52 +92,49 @@ Deno.test(crowded, { ignore: !confluent }, async () => {
   });
 });
 
-Deno.test("kafkajs goes on where the group was, also while a broker and a manager are killed", async () => {
-  await withHarness(async (harness) => {
-    const { cluster, servers, produce, sent } = await started(harness);
-    await produce(200);
-    const seen = new Set<string>();
-    const kafka = new kafkajs.Kafka({
-      clientId: "test",
-      brokers: servers,
-      logLevel: kafkajs.logLevel.NOTHING,
-    });
-    const fetches = { maxWaitTimeInMs: 500 };
-    const consumer = kafka.consumer({ groupId: "js", heartbeatInterval: 500, ...fetches });
-    harness.defer(() => consumer.disconnect());
-    await consumer.connect();
-    await consumer.subscribe({ topic: "t", fromBeginning: true });
-    await consumer.run({
-      autoCommitInterval: 200,
-      eachMessage: ({ partition, message }: { partition: number; message: { offset: string } }) => {
-        seen.add(`${partition} ${message.offset}`);
-        return Promise.resolve();
-      },
-    });
-    const allSeen = () =>
-      eventually("every message", () => seen.size === sent() || null, PATIENCE_MS);
-    await allSeen();
-    await cluster.brokers[0].process.kill();
-    await (await cluster.leadingManager()).process.kill();
-    await produce(200);
-    await allSeen();
-    await allCommitted(cluster, "js");
-    // Where it is stopped while it changes the brokers that it fetches from, kafkajs never ends.
-    // When a fetch begins, it has just found them unchanged.
-    await new Promise((resolve) => consumer.on(consumer.events.FETCH_START, resolve));
-    await consumer.stop();
-    // It says only once that it leaves; a new coordinator may have to miss it.
-    const isEmpty = async () => (await describeGroup(cluster, "js")).members.length === 0 || null;
-    await eventually("the group to be empty", isEmpty);
-    await produce(50);
-    const rest = await cluster.done(["consume", "t", "--group", "js"]);
-    assertEquals(rest.split("\n").length - 1, 50, "trilog's own client goes on there");
-    await cluster.done(["group", "reset", "js", "--topic", "t", "--to", "earliest"]);
-    const admin = kafka.admin();
-    harness.defer(() => admin.disconnect());
-    await admin.connect();
-    const [{ partitions }] = await admin.fetchOffsets({ groupId: "js", topics: ["t"] });
-    assertEquals(partitions.length, PARTITIONS);
-    assert(partitions.every(({ offset }: { offset: string }) => offset === "0"));
+processes.test("kafkajs goes on where the group was, also while a broker and a manager are killed", async (harness) => {
+  const { cluster, servers, produce, sent } = await started(harness);
+  await produce(200);
+  const seen = new Set<string>();
+  const kafka = new kafkajs.Kafka({
+    clientId: "test",
+    brokers: servers,
+    logLevel: kafkajs.logLevel.NOTHING,
   });
+  const fetches = { maxWaitTimeInMs: 500 };
+  const consumer = kafka.consumer({ groupId: "js", heartbeatInterval: 500, ...fetches });
+  harness.defer(() => consumer.disconnect());
+  await consumer.connect();
+  await consumer.subscribe({ topic: "t", fromBeginning: true });
+  await consumer.run({
+    autoCommitInterval: 200,
+    eachMessage: ({ partition, message }: { partition: number; message: { offset: string } }) => {
+      seen.add(`${partition} ${message.offset}`);
+      return Promise.resolve();
+    },
+  });
+  const allSeen = () => eventually("every message", () => seen.size === sent(), PATIENCE_MS);
+  await allSeen();
+  await cluster.brokers[0].process.kill();
+  await (await cluster.leadingManager()).process.kill();
+  await produce(200);
+  await allSeen();
+  await allCommitted(cluster, "js");
+  // Where it is stopped while it changes the brokers that it fetches from, kafkajs never ends.
+  // When a fetch begins, it has just found them unchanged.
+  await new Promise((resolve) => consumer.on(consumer.events.FETCH_START, resolve));
+  await consumer.stop();
+  // It says only once that it leaves; a new coordinator may have to miss it.
+  const isEmpty = async () => (await describeGroup(cluster, "js")).members.length === 0;
+  await eventually("the group to be empty", isEmpty);
+  await produce(50);
+  const rest = await cluster.done(["consume", "t", "--group", "js"]);
+  assertEquals(rest.split("\n").length - 1, 50, "trilog's own client goes on there");
+  await cluster.done(["group", "reset", "js", "--topic", "t", "--to", "earliest"]);
+  const admin = kafka.admin();
+  harness.defer(() => admin.disconnect());
+  await admin.connect();
+  const [{ partitions }] = await admin.fetchOffsets({ groupId: "js", topics: ["t"] });
+  assertEquals(partitions.length, PARTITIONS);
+  assert(partitions.every(({ offset }: { offset: string }) => offset === "0"));
 });

@@ -21,8 +21,7 @@ function start(harness: Harness, ...words: readonly string[]): Running {
 function test(name: string, run: (harness: Harness, cluster: QueueCluster) => Promise<void>): void {
   const fn = () =>
     withHarness(async (harness) => {
-      const cluster = new QueueCluster(harness);
-      await cluster.ready();
+      const cluster = await QueueCluster.started(harness);
       await run(harness, cluster);
     });
   Deno.test({ name, ignore: java === null, fn });
@@ -59,7 +58,7 @@ test(
     const servers = cluster.brokers.map(({ address }) => address).join(",");
     const connect = new Connect(harness, java!, servers);
     const lines = async (count: number) => {
-      await eventually(`${count} lines`, () => connect.arrived.length >= count || null, START_MS);
+      await eventually(`${count} lines`, () => connect.arrived.length >= count, START_MS);
       assertEquals(connect.arrived.sort(), numberedLines(0, count).sort());
     };
     const worker = connect.startWorker();
@@ -67,7 +66,7 @@ test(
     await connect.addConnectors();
     await lines(10);
     await eventually("its offset", async () => {
-      return (await connect.ask("GET", "/source/offsets")).includes('"line":10') || null;
+      return (await connect.ask("GET", "/source/offsets")).includes('"line":10');
     }, START_MS);
     await worker.kill();
     await cluster.brokers[0].process.kill();
@@ -100,7 +99,7 @@ test(
     };
     const consumers = [consume(), consume()];
     const seen = () => new Set(consumers.flatMap((one) => one.lines("stdout")));
-    const allSeen = () => eventually("every message", () => seen().size === sent || null, START_MS);
+    const allSeen = () => eventually("every message", () => seen().size === sent, START_MS);
     const shared = (count: number) =>
       eventually(
         `${count} members`,

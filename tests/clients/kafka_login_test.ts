@@ -21,8 +21,7 @@ producer.send(topic, b"by " + mechanism.encode()).get(30)
 
 /** A cluster whose user `shop` may write to `orders`, and read it. */
 async function started(harness: Harness) {
-  const cluster = new QueueCluster(harness);
-  await cluster.ready();
+  const cluster = await QueueCluster.started(harness);
   await cluster.createTopic("orders");
   await cluster.createTopic("secrets");
   const directory = harness.temporaryDirectory();
@@ -127,7 +126,7 @@ Deno.test("Kafka clients log in by each mechanism, and get no further than their
       const acts = (await cluster.done(audit)).trim().split("\n").map((line) => JSON.parse(line));
       const lines = acts.map(({ who, act, outcome }) => `${who}: ${act}: ${outcome}`);
       return lines.includes("shop: manager.create_topic (admin made): not_authorized") &&
-          lines.includes("root: create topic made, partitions: 4: done") || null;
+        lines.includes("root: create topic made, partitions: 4: done");
     });
   });
 });

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { type Harness, withHarness } from "../e2e/harness.ts";
+import { type Harness, processes } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { withoutRepeats } from "./kafka/client.ts";
 import { kafkaClients } from "./kafka/present.ts";
@@ -26,31 +26,27 @@ async function secured(harness: Harness) {
   const flags = ["--token-file", token, "--tls-ca", ca, ...pair];
   const clientFlags = ["--token-file", clientToken, "--tls-ca", ca];
   const shape = { managers: 1, managerFlags: flags, brokerFlags: flags, clientFlags };
-  const cluster = new QueueCluster(harness, shape);
-  await cluster.ready();
+  const cluster = await QueueCluster.started(harness, shape);
   return { cluster, ca, clientToken, password: password.trim() };
 }
 
-Deno.test("Kafka clients log in over TLS with the token for clients, and so does mirror", async () => {
-  await withHarness(async (harness) => {
-    const { cluster, ca, clientToken, password } = await secured(harness);
-    const servers = cluster.brokers.map(({ address }) => address).join(",");
-    const login = { ca, user: "token", password };
-    for (const [topic, client] of await kafkaClients(harness, { servers, login })) {
-      const load = { topic, codec: "none", first: 0, count: 100, pauseMs: 0 };
-      assertEquals(await client.produce(load), "failed 0", topic);
-      assertEquals(withoutRepeats(client, await client.since(topic, 0)).length, 100, topic);
-    }
+processes.test("Kafka clients log in over TLS with the token for clients, and so does mirror", async (harness) => {
+  const { cluster, ca, clientToken, password } = await secured(harness);
+  const servers = cluster.brokers.map(({ address }) => address).join(",");
+  const login = { ca, user: "token", password };
+  for (const [topic, client] of await kafkaClients(harness, { servers, login })) {
+    const load = { topic, codec: "none", first: 0, count: 100, pauseMs: 0 };
+    assertEquals(await client.produce(load), "failed 0", topic);
+    assertEquals(withoutRepeats(client, await client.since(topic, 0)).length, 100, topic);
+  }
 
-    const source = new QueueCluster(harness, { managers: 1 });
-    await source.ready();
-    await source.createTopic("copied");
-    await source.done(["produce", "copied"], "one\ntwo\n");
-    const to = ["--to", servers, "--to-user", "token", "--to-password-file", clientToken];
-    const { code, stderr } = await source.run(["mirror", ...to, "--to-tls-ca", ca, "copied"]);
-    assertEquals(code, 0, stderr);
-    assertEquals(await cluster.done(["consume", "copied"]), "one\ntwo\n");
-    const unencrypted = ["mirror", ...to, "--timeout", "1s", "copied"];
-    assertStringIncludes((await source.run(unencrypted)).stderr, "Cannot");
-  });
+  const source = await QueueCluster.started(harness, { managers: 1 });
+  await source.createTopic("copied");
+  await source.done(["produce", "copied"], "one\ntwo\n");
+  const to = ["--to", servers, "--to-user", "token", "--to-password-file", clientToken];
+  const { code, stderr } = await source.run(["mirror", ...to, "--to-tls-ca", ca, "copied"]);
+  assertEquals(code, 0, stderr);
+  assertEquals(await cluster.done(["consume", "copied"]), "one\ntwo\n");
+  const unencrypted = ["mirror", ...to, "--timeout", "1s", "copied"];
+  assertStringIncludes((await source.run(unencrypted)).stderr, "Cannot");
 });

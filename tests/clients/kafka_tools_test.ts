@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { withHarness } from "../e2e/harness.ts";
+import { skippedIf } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { readReadmeTable } from "../readme_table.ts";
 import { findJavaPrograms } from "./kafka/java.ts";
@@ -83,32 +83,27 @@ Deno.test("docs/kafka.md names all tools, and each that works is started", () =>
 });
 
 const java = await findJavaPrograms();
+const withJava = skippedIf(java === null);
 
-Deno.test({
-  name: "Kafka's tools work at their defaults",
-  ignore: java === null,
-  fn: () =>
-    withHarness(async (harness) => {
-      const cluster = new QueueCluster(harness);
-      await cluster.ready();
-      const file = join(harness.temporaryDirectory(), "records.json");
-      const partitions = [{ topic: "t", partition: 0, offset: 5 }];
-      Deno.writeTextFileSync(file, JSON.stringify({ partitions, version: 1 }));
-      const [program, ...args] = [...java!, "Tools"];
-      const tools = harness.startCommand(program, ...args);
-      const server = ["--bootstrap-server", cluster.brokers[0].address];
-      for (const [line] of Object.values(commands)) {
-        const words = line.split(" ").map((word) => word === "FILE" ? file : word);
-        // Only this one wants it behind the verb.
-        words.splice(words[0] === "ClusterTool" ? 2 : 1, 0, ...server);
-        await tools.write(words.join("\t") + "\n");
-      }
-      await tools.endInput();
-      assertEquals(await tools.status(LONGEST_MS), 0);
-      const printed = tools.lines("stdout").join("\n").split(/^status \d+$/m);
-      const failed = Object.entries(commands).flatMap(([name, [, expected]], at) =>
-        expected.test(printed[at]) ? [] : [[name, printed[at]]]
-      );
-      assertEquals(failed, []);
-    }),
+withJava.test("Kafka's tools work at their defaults", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  const file = join(harness.temporaryDirectory(), "records.json");
+  const partitions = [{ topic: "t", partition: 0, offset: 5 }];
+  Deno.writeTextFileSync(file, JSON.stringify({ partitions, version: 1 }));
+  const [program, ...args] = [...java!, "Tools"];
+  const tools = harness.startCommand(program, ...args);
+  const server = ["--bootstrap-server", cluster.brokers[0].address];
+  for (const [line] of Object.values(commands)) {
+    const words = line.split(" ").map((word) => word === "FILE" ? file : word);
+    // Only this one wants it behind the verb.
+    words.splice(words[0] === "ClusterTool" ? 2 : 1, 0, ...server);
+    await tools.write(words.join("\t") + "\n");
+  }
+  await tools.endInput();
+  assertEquals(await tools.status(LONGEST_MS), 0);
+  const printed = tools.lines("stdout").join("\n").split(/^status \d+$/m);
+  const failed = Object.entries(commands).flatMap(([name, [, expected]], at) =>
+    expected.test(printed[at]) ? [] : [[name, printed[at]]]
+  );
+  assertEquals(failed, []);
 });

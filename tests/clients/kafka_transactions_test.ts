@@ -22,8 +22,7 @@ function test(
 ): void {
   const fn = () =>
     withHarness(async (harness) => {
-      const cluster = new QueueCluster(harness);
-      await cluster.ready();
+      const cluster = await QueueCluster.started(harness);
       await run(cluster, harness);
     });
   Deno.test({ name, ignore, fn });
@@ -79,10 +78,10 @@ async function moveAll(
   };
   const moved = async () => linesOf(await cluster.done(["consume", "to"]));
   const allMoved = () =>
-    eventually("all are moved", async () => (await moved()).length >= sent || null, START_MS);
+    eventually("all are moved", async () => (await moved()).length >= sent, START_MS);
   await produce();
   const first = start(servers);
-  const hasBegun = () => first.lines("stdout").length > 3 || null;
+  const hasBegun = () => first.lines("stdout").length > 3;
   await eventually("the first transactions", hasBegun, START_MS);
   await killed(first);
   const second = start(servers);
@@ -107,11 +106,7 @@ test(
       ...["--bootstrap-server", serversOf(cluster), "--topic", "to", "--from-beginning"],
       ...["--isolation-level", "read_committed"],
     );
-    await eventually(
-      "all are read",
-      () => reader.lines("stdout").length >= count || null,
-      START_MS,
-    );
+    await eventually("all are read", () => reader.lines("stdout").length >= count, START_MS);
     // Time for a message too many to show.
     await sleep(2_000);
     await killed(reader);
@@ -170,11 +165,7 @@ test(
         .filter(({ key }) => key === "a")
         .map(({ value }) => Number(value));
     // It answers with what it has not committed, too.
-    await eventually(
-      "the last total",
-      async () => (await committed()).includes(1_500) || null,
-      START_MS,
-    );
+    await eventually("the last total", async () => (await committed()).includes(1_500), START_MS);
     await second.endInput();
     assertEquals(await second.status(START_MS), 0);
     // What was counted and not committed is not there, so no total comes twice.

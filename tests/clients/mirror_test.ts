@@ -1,5 +1,5 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
+import { eventually, type Harness, processes, skippedIf } from "../e2e/harness.ts";
 import { presentClients } from "./kafka_consumers.ts";
 import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
 
@@ -9,8 +9,7 @@ async function contents(cluster: QueueCluster, topic: string): Promise<string[]>
 }
 
 async function source(harness: Harness): Promise<QueueCluster> {
-  const cluster = new QueueCluster(harness);
-  await cluster.ready();
+  const cluster = await QueueCluster.started(harness);
   await cluster.createTopic("t", 3);
   const keyed = ["--key-separator", " ", "--header", "source=web"];
   const lines = numberedLines(0, 400).map((line) => `${line.replace(" ", "")} value\n`).join("");
@@ -22,84 +21,76 @@ async function source(harness: Harness): Promise<QueueCluster> {
 /** A source, and another cluster that a running mirror has copied its topic to. */
 async function mirrored(harness: Harness) {
   const from = await source(harness);
-  const to = new QueueCluster(harness, { managers: 1 });
-  await to.ready();
+  const to = await QueueCluster.started(harness, { managers: 1 });
   const servers = to.brokers.map(({ address }) => address).join(",");
   const follower = from.start("mirror", "--to", servers, "--follow", "t");
-  await eventually("the copy", async () => (await contents(to, "t")).length === 401 || null);
+  await eventually("the copy", async () => (await contents(to, "t")).length === 401);
   return { from, to, servers, follower };
 }
 
-Deno.test("mirror copies topics to another cluster, and goes on where it was killed", async () => {
-  await withHarness(async (harness) => {
-    const { from, to, servers, follower } = await mirrored(harness);
-    assertEquals(await contents(to, "t"), await contents(from, "t"));
-    // Its position is committed about every second.
-    await eventually("its position", async () => {
-      const groups = await from.done(["group", "list", "--json"]);
-      const { group } = JSON.parse(groups.trim());
-      const described = await from.done(["group", "describe", group, "--json"]);
-      const { partitions } = JSON.parse(described);
-      return partitions.every(({ lag }: { lag: number }) => lag === 0) || null;
-    });
-    await follower.kill();
-    await from.done(["produce", "t"], "after the kill\n");
-    const { code, stderr } = await from.run(["mirror", "--to", servers, "t"]);
-    assertEquals(code, 0, stderr);
-    assertStringIncludes(stderr, "1 message copied");
-    assertEquals(await contents(to, "t"), await contents(from, "t"));
-    await from.done(["produce", "t", "--partition", "2"], "one\ntwo\n");
-    const [line, ...others] = (await from.done(["mirror", "--to", servers, "t", "--json"])).trim()
-      .split("\n").map((text) => JSON.parse(text));
-    const end = (await from.done(["consume", "t", "--partition", "2"])).trim().split("\n").length;
-    assertEquals(line, { topic: "t", partition: 2, offset: end - 2, messages: 2 });
-    assertEquals(others, []);
-    const waiting = from.start("mirror", "--to", servers, "--follow", "t");
-    await from.done(["produce", "t"], "last\n");
-    await eventually("the last copy", async () => (await contents(to, "t")).length === 405 || null);
-    await Promise.all(from.brokers.map(({ process }) => process.kill()));
-    await waiting.line("stderr", /^waiting: no broker of t\/\d answers/);
+processes.test("mirror copies topics to another cluster, and goes on where it was killed", async (harness) => {
+  const { from, to, servers, follower } = await mirrored(harness);
+  assertEquals(await contents(to, "t"), await contents(from, "t"));
+  // Its position is committed about every second.
+  await eventually("its position", async () => {
+    const groups = await from.done(["group", "list", "--json"]);
+    const { group } = JSON.parse(groups.trim());
+    const described = await from.done(["group", "describe", group, "--json"]);
+    const { partitions } = JSON.parse(described);
+    return partitions.every(({ lag }: { lag: number }) => lag === 0);
   });
+  await follower.kill();
+  await from.done(["produce", "t"], "after the kill\n");
+  const { code, stderr } = await from.run(["mirror", "--to", servers, "t"]);
+  assertEquals(code, 0, stderr);
+  assertStringIncludes(stderr, "1 message copied");
+  assertEquals(await contents(to, "t"), await contents(from, "t"));
+  await from.done(["produce", "t", "--partition", "2"], "one\ntwo\n");
+  const [line, ...others] = (await from.done(["mirror", "--to", servers, "t", "--json"])).trim()
+    .split("\n").map((text) => JSON.parse(text));
+  const end = (await from.done(["consume", "t", "--partition", "2"])).trim().split("\n").length;
+  assertEquals(line, { topic: "t", partition: 2, offset: end - 2, messages: 2 });
+  assertEquals(others, []);
+  const waiting = from.start("mirror", "--to", servers, "--follow", "t");
+  await from.done(["produce", "t"], "last\n");
+  await eventually("the last copy", async () => (await contents(to, "t")).length === 405);
+  await Promise.all(from.brokers.map(({ process }) => process.kill()));
+  await waiting.line("stderr", /^waiting: no broker of t\/\d answers/);
 });
 
-Deno.test("mirror says at once that the target lacks a partition which the source has gained", async () => {
-  await withHarness(async (harness) => {
-    const { from, follower } = await mirrored(harness);
-    await from.done(["topic", "alter", "t", "--partitions", "4"]);
-    await from.done(["produce", "t", "--partition", "3"], "new\n");
-    await follower.line("stderr", /the target's topic has 3 partitions and 4 are needed/);
-  });
+processes.test("mirror says at once that the target lacks a partition which the source has gained", async (harness) => {
+  const { from, follower } = await mirrored(harness);
+  await from.done(["topic", "alter", "t", "--partitions", "4"]);
+  await from.done(["produce", "t", "--partition", "3"], "new\n");
+  await follower.line("stderr", /the target's topic has 3 partitions and 4 are needed/);
 });
 
-Deno.test("mirror that is ended by SIGTERM commits, leaves its group, and copies nothing twice", async () => {
-  await withHarness(async (harness) => {
-    const { from, to, servers, follower } = await mirrored(harness);
-    assertEquals(await follower.terminate(), 143);
-    const { group } = JSON.parse(await from.done(["group", "list", "--json"]));
-    const { members } = JSON.parse(await from.done(["group", "describe", group, "--json"]));
-    assertEquals(members, []);
-    await from.done(["mirror", "--to", servers, "t"]);
-    assertEquals(await contents(to, "t"), await contents(from, "t"));
-  });
+processes.test("mirror that is ended by SIGTERM commits, leaves its group, and copies nothing twice", async (harness) => {
+  const { from, to, servers, follower } = await mirrored(harness);
+  assertEquals(await follower.terminate(), 143);
+  const { group } = JSON.parse(await from.done(["group", "list", "--json"]));
+  const { members } = JSON.parse(await from.done(["group", "describe", group, "--json"]));
+  assertEquals(members, []);
+  await from.done(["mirror", "--to", servers, "t"]);
+  assertEquals(await contents(to, "t"), await contents(from, "t"));
 });
 
 const kcat = presentClients().get("kcat");
+const withKcat = skippedIf(!kcat);
 
-Deno.test("mirror copies to librdkafka's own cluster", { ignore: !kcat }, async () => {
-  await withHarness(async (harness) => {
-    const from = await source(harness);
-    // A cluster that lives inside kcat, which consumes from it.
-    const args = ["-C", "-u", "-b", "none", "-X", "test.mock.num.brokers=3", "-t", "t"];
-    const target = harness.startCommand(kcat!, ...args, "-f", "%p %o %T %k %h %s\\n");
-    const { text } = await target.line("stderr", /Mock cluster enabled/);
-    const [servers] = /127\.0\.0\.1:\d+(,127\.0\.0\.1:\d+)*/.exec(text)!;
-    const { code, stderr } = await from.run(["mirror", "--to", servers, "t"]);
-    assertEquals(code, 0, stderr);
-    await eventually("the copy", () => target.lines("stdout").length === 401 || null);
-    const format = "%p %o %T %k %h %s\\n";
-    const sent = (await from.done(["consume", "t", "--format", format])).trimEnd().split("\n");
-    assertEquals([...target.lines("stdout")].sort(), sent.sort());
-    const refused = await from.run(["mirror", "--to", "127.0.0.1:1", "t"]);
-    assertEquals([refused.code !== 0, /127\.0\.0\.1:1/.test(refused.stderr)], [true, true]);
-  });
+withKcat.test("mirror copies to librdkafka's own cluster", async (harness) => {
+  const from = await source(harness);
+  // A cluster that lives inside kcat, which consumes from it.
+  const args = ["-C", "-u", "-b", "none", "-X", "test.mock.num.brokers=3", "-t", "t"];
+  const target = harness.startCommand(kcat!, ...args, "-f", "%p %o %T %k %h %s\\n");
+  const { text } = await target.line("stderr", /Mock cluster enabled/);
+  const [servers] = /127\.0\.0\.1:\d+(,127\.0\.0\.1:\d+)*/.exec(text)!;
+  const { code, stderr } = await from.run(["mirror", "--to", servers, "t"]);
+  assertEquals(code, 0, stderr);
+  await eventually("the copy", () => target.lines("stdout").length === 401);
+  const format = "%p %o %T %k %h %s\\n";
+  const sent = (await from.done(["consume", "t", "--format", format])).trimEnd().split("\n");
+  assertEquals([...target.lines("stdout")].sort(), sent.sort());
+  const refused = await from.run(["mirror", "--to", "127.0.0.1:1", "t"]);
+  assertEquals([refused.code !== 0, /127\.0\.0\.1:1/.test(refused.stderr)], [true, true]);
 });

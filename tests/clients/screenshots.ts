@@ -49,8 +49,7 @@ async function shoot(
 /** A queue with topics of different sizes, a group that lags, and messages that keep coming. */
 async function busyCluster(harness: Harness): Promise<QueueCluster> {
   const managerFlags = ["--dashboard-operations"];
-  const cluster = new QueueCluster(harness, { http: true, managerFlags });
-  await cluster.ready();
+  const cluster = await QueueCluster.started(harness, { http: true, managerFlags });
   await cluster.createTopic("orders", 24);
   await cluster.createTopic("payments", 8);
   const lines = (count: number) =>

@@ -6,7 +6,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, type Running, withHarness } from "../e2e/harness.ts";
+import { eventually, type Harness, type Running, skippedIf } from "../e2e/harness.ts";
 import { findProgram } from "../programs.ts";
 
 const unshare = findProgram("unshare (as root)", ["unshare"], ["-m", "-p", "-f", "true"]);
@@ -16,6 +16,7 @@ const curl = findProgram("curl");
 const YAML = join(import.meta.dirname!, "../../deploy/statefulset.yaml");
 const PODS = [0, 1, 2];
 const ADDRESSES = 4;
+const withNamespaces = skippedIf([unshare, nsenter, ip, curl].includes(null));
 
 /** Names come from the file $1 alone. */
 const NETWORK = `
@@ -89,37 +90,31 @@ class Pods {
   allReady(): Promise<true> {
     return eventually("all pods to be ready", async () => {
       const ready = await Promise.all(PODS.map((pod) => this.isReady(pod)));
-      return ready.every(Boolean) || null;
+      return ready.every(Boolean);
     });
   }
 }
 
-Deno.test({
-  name:
-    "a StatefulSet's servers find each other by names that come late, and after they have moved",
-  ignore: [unshare, nsenter, ip, curl].includes(null),
-  fn: () =>
-    withHarness(async (harness) => {
-      const pods = new Pods(harness);
-      await pods.ready();
-      const servers = PODS.map((pod) => pods.start(pod, pod + 1));
-      for (const server of servers) await server.line("stderr", /^listening on /);
-      assertEquals(await pods.isReady(0), false);
-      pods.resolve();
-      await pods.allReady();
-      // A pod is ready before its broker has registered.
-      await eventually("three brokers", async () => {
-        const { brokers } = JSON.parse(await pods.client(["cluster", "status", "--json"]));
-        return brokers.length === PODS.length || null;
-      });
-      await pods.client(["topic", "create", "t"]);
-      await pods.client(["produce", "t"], "kept\n");
-      await servers[1].kill();
-      pods.start(1, ADDRESSES);
-      pods.resolve();
-      await pods.allReady();
-      await servers[0].kill();
-      await pods.client(["produce", "t"], "added\n");
-      assertEquals(await pods.client(["consume", "t"]), "kept\nadded\n");
-    }),
+withNamespaces.test("a StatefulSet's servers find each other by names that come late, and after they have moved", async (harness) => {
+  const pods = new Pods(harness);
+  await pods.ready();
+  const servers = PODS.map((pod) => pods.start(pod, pod + 1));
+  for (const server of servers) await server.line("stderr", /^listening on /);
+  assertEquals(await pods.isReady(0), false);
+  pods.resolve();
+  await pods.allReady();
+  // A pod is ready before its broker has registered.
+  await eventually("three brokers", async () => {
+    const { brokers } = JSON.parse(await pods.client(["cluster", "status", "--json"]));
+    return brokers.length === PODS.length;
+  });
+  await pods.client(["topic", "create", "t"]);
+  await pods.client(["produce", "t"], "kept\n");
+  await servers[1].kill();
+  pods.start(1, ADDRESSES);
+  pods.resolve();
+  await pods.allReady();
+  await servers[0].kill();
+  await pods.client(["produce", "t"], "added\n");
+  assertEquals(await pods.client(["consume", "t"]), "kept\nadded\n");
 });

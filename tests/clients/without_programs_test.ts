@@ -2,36 +2,34 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { withHarness } from "../e2e/harness.ts";
+import { processes } from "../e2e/harness.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
-Deno.test("a program that is missing is named, and only what needs it is skipped", async () => {
-  await withHarness(async (harness) => {
-    const run = async (...words: string[]) => {
-      const test = [
-        Deno.execPath(),
-        "test",
-        "-A",
-        "--no-check",
-        "--config",
-        join(ROOT, "deno.json"),
-      ];
-      const environment = ["env", `TRILOG_BINARY=${harness.binary}`, "NO_COLOR=1"];
-      const newcomer = ["sh", join(ROOT, ".ci/newcomer"), ...environment, ...test, ...words];
-      const [command, ...args] = newcomer;
-      const process = harness.startCommand(command, ...args);
-      const code = await process.status(300_000);
-      const output = process.text("stdout");
-      assertEquals(code, 0, output + process.text("stderr"));
-      return output;
-    };
-    const output = await run(join(ROOT, "tests/promises/queue_test.ts"));
-    for (const name of ["kcat", "python3 with kafka", "python3 with confluent_kafka", "chromium"]) {
-      assertStringIncludes(output, `not installed: ${name}\n`);
-    }
-    assertStringIncludes(output, "messages go from each Kafka client to trilog's and back ... ok");
-    // All files look for their programs when they are loaded.
-    await run("--filter", "no test has this name", join(ROOT, "tests/clients"));
-  });
+processes.test("a program that is missing is named, and only what needs it is skipped", async (harness) => {
+  const run = async (...words: string[]) => {
+    const test = [
+      Deno.execPath(),
+      "test",
+      "-A",
+      "--no-check",
+      "--config",
+      join(ROOT, "deno.json"),
+    ];
+    const environment = ["env", `TRILOG_BINARY=${harness.binary}`, "NO_COLOR=1"];
+    const newcomer = ["sh", join(ROOT, ".ci/newcomer"), ...environment, ...test, ...words];
+    const [command, ...args] = newcomer;
+    const process = harness.startCommand(command, ...args);
+    const code = await process.status(300_000);
+    const output = process.text("stdout");
+    assertEquals(code, 0, output + process.text("stderr"));
+    return output;
+  };
+  const output = await run(join(ROOT, "tests/promises/queue_test.ts"));
+  for (const name of ["kcat", "python3 with kafka", "python3 with confluent_kafka", "chromium"]) {
+    assertStringIncludes(output, `not installed: ${name}\n`);
+  }
+  assertStringIncludes(output, "messages go from each Kafka client to trilog's and back ... ok");
+  // All files look for their programs when they are loaded.
+  await run("--filter", "no test has this name", join(ROOT, "tests/clients"));
 });

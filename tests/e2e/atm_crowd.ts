@@ -50,7 +50,7 @@ export class Crowd {
     const target = this.count("ok") + successes;
     await eventually(`${successes} more successes`, () => {
       if (this.failure !== null) throw this.failure;
-      return this.count("ok") >= target || null;
+      return this.count("ok") >= target;
     });
   }
 
@@ -58,7 +58,7 @@ export class Crowd {
   async trouble(answers: number): Promise<void> {
     const felt = () => this.count("unavailable") + this.count("outcome_unknown");
     const target = felt() + answers;
-    await eventually(`${answers} more failures`, () => felt() >= target || null);
+    await eventually(`${answers} more failures`, () => felt() >= target);
   }
 
   /** Ends the work of all, and compares the books with the balances at every ATM. */

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { type Answer, AtmCluster, STEADY } from "./atm_cluster.ts";
 import { Crowd } from "./atm_crowd.ts";
-import { withHarness } from "./harness.ts";
+import { processes } from "./harness.ts";
 
 /**
  * An ATM that has just been cut off may not know it yet: its first answer may be that the outcome
@@ -60,112 +60,100 @@ async function healAndAgree(
   await cluster.agreeOn({ alice: expected.toFixed(2), bob: "100.00" });
 }
 
-Deno.test("a leader cut off both ways is replaced, says unavailable in time, and follows when healed", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await AtmCluster.start(harness, 3);
-    const old = await open(cluster);
-    const rest = cluster.others(old);
-    cluster.links.separate([old], rest);
-    const [, first] = await Promise.all([
-      cluster.at(rest[0]).eventually("deposit alice 1"),
-      saysUnavailable(cluster, old, EVERYTHING),
-    ]);
-    assert(await cluster.leader(rest) !== old);
-    await cluster.at(rest[1]).done("withdraw alice 2");
-    await healAndAgree(cluster, 99, { name: old, first });
-  });
+processes.test("a leader cut off both ways is replaced, says unavailable in time, and follows when healed", async (harness) => {
+  const cluster = await AtmCluster.start(harness, 3);
+  const old = await open(cluster);
+  const rest = cluster.others(old);
+  cluster.links.separate([old], rest);
+  const [, first] = await Promise.all([
+    cluster.at(rest[0]).eventually("deposit alice 1"),
+    saysUnavailable(cluster, old, EVERYTHING),
+  ]);
+  assert(await cluster.leader(rest) !== old);
+  await cluster.at(rest[1]).done("withdraw alice 2");
+  await healAndAgree(cluster, 99, { name: old, first });
 });
 
-Deno.test("a follower cut off both ways disturbs no ATM, neither cut off nor when it returns", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await AtmCluster.start(harness, 3, STEADY);
-    const leader = await open(cluster);
-    const [lonely, other] = cluster.others(leader);
-    const { term } = await cluster.at(leader).done("status");
-    cluster.links.separate([lonely], [leader, other]);
-    const [, first] = await Promise.all([
-      cluster.at(other).done("deposit alice 1"),
-      saysUnavailable(cluster, lonely),
-    ]);
-    await healAndAgree(cluster, 101, { name: lonely, first });
-    const after = await cluster.at(leader).done("status");
-    assertEquals([after.leader, after.term], [leader, term], "no election was held");
-  });
+processes.test("a follower cut off both ways disturbs no ATM, neither cut off nor when it returns", async (harness) => {
+  const cluster = await AtmCluster.start(harness, 3, STEADY);
+  const leader = await open(cluster);
+  const [lonely, other] = cluster.others(leader);
+  const { term } = await cluster.at(leader).done("status");
+  cluster.links.separate([lonely], [leader, other]);
+  const [, first] = await Promise.all([
+    cluster.at(other).done("deposit alice 1"),
+    saysUnavailable(cluster, lonely),
+  ]);
+  await healAndAgree(cluster, 101, { name: lonely, first });
+  const after = await cluster.at(leader).done("status");
+  assertEquals([after.leader, after.term], [leader, term], "no election was held");
 });
 
-Deno.test("a leader whose messages are lost is replaced", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await AtmCluster.start(harness, 3);
-    const old = await open(cluster);
-    const rest = cluster.others(old);
-    for (const name of rest) cluster.links.cut(old, name);
-    const [, first] = await Promise.all([
-      cluster.at(rest[0]).eventually("deposit alice 1"),
-      saysUnavailable(cluster, old),
-    ]);
-    await cluster.at(rest[1]).done("withdraw alice 2");
-    await healAndAgree(cluster, 99, { name: old, first });
-  });
+processes.test("a leader whose messages are lost is replaced", async (harness) => {
+  const cluster = await AtmCluster.start(harness, 3);
+  const old = await open(cluster);
+  const rest = cluster.others(old);
+  for (const name of rest) cluster.links.cut(old, name);
+  const [, first] = await Promise.all([
+    cluster.at(rest[0]).eventually("deposit alice 1"),
+    saysUnavailable(cluster, old),
+  ]);
+  await cluster.at(rest[1]).done("withdraw alice 2");
+  await healAndAgree(cluster, 99, { name: old, first });
 });
 
-Deno.test("a leader that gets no messages steps down and is replaced", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await AtmCluster.start(harness, 3);
-    const old = await open(cluster);
-    const rest = cluster.others(old);
-    for (const name of rest) cluster.links.cut(name, old);
-    const [, first] = await Promise.all([
-      cluster.at(rest[0]).eventually("deposit alice 1"),
-      saysUnavailable(cluster, old),
-    ]);
-    assert(await cluster.leader(rest) !== old);
-    await cluster.at(rest[1]).done("withdraw alice 2");
-    await healAndAgree(cluster, 99, { name: old, first });
-  });
+processes.test("a leader that gets no messages steps down and is replaced", async (harness) => {
+  const cluster = await AtmCluster.start(harness, 3);
+  const old = await open(cluster);
+  const rest = cluster.others(old);
+  for (const name of rest) cluster.links.cut(name, old);
+  const [, first] = await Promise.all([
+    cluster.at(rest[0]).eventually("deposit alice 1"),
+    saysUnavailable(cluster, old),
+  ]);
+  assert(await cluster.leader(rest) !== old);
+  await cluster.at(rest[1]).done("withdraw alice 2");
+  await healAndAgree(cluster, 99, { name: old, first });
 });
 
-Deno.test("of five ATMs split two to three, the leader among the two, the three go on", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await AtmCluster.start(harness, 5);
-    const old = await open(cluster);
-    const [companion, ...three] = cluster.others(old);
-    cluster.links.separate([old, companion], three);
-    const [, first] = await Promise.all([
-      cluster.at(three[0]).eventually("deposit alice 1"),
-      saysUnavailable(cluster, old),
-    ]);
-    for (const name of three) await cluster.at(name).done("deposit alice 1");
-    await healAndAgree(cluster, 104, { name: old, first });
-  });
+processes.test("of five ATMs split two to three, the leader among the two, the three go on", async (harness) => {
+  const cluster = await AtmCluster.start(harness, 5);
+  const old = await open(cluster);
+  const [companion, ...three] = cluster.others(old);
+  cluster.links.separate([old, companion], three);
+  const [, first] = await Promise.all([
+    cluster.at(three[0]).eventually("deposit alice 1"),
+    saysUnavailable(cluster, old),
+  ]);
+  for (const name of three) await cluster.at(name).done("deposit alice 1");
+  await healAndAgree(cluster, 104, { name: old, first });
 });
 
-Deno.test("cuts of every kind while money moves: the books agree to the cent", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await AtmCluster.start(harness, 3);
-    const crowd = await Crowd.start(cluster);
-    const isolating: ((leader: string, others: string[]) => void)[] = [
-      (leader, others) => cluster.links.separate([leader], others),
-      (leader, others) => others.forEach((other) => cluster.links.cut(leader, other)),
-      (leader, others) => others.forEach((other) => cluster.links.cut(other, leader)),
-    ];
-    for (const cut of isolating) {
-      const leader = await cluster.leader();
-      cut(leader, cluster.others(leader));
-      await Promise.all([crowd.progress(20), crowd.trouble(1)]);
-      cluster.links.heal();
-    }
-    const bridging: ((leader: string, one: string) => void)[] = [
-      (leader, one) => cluster.links.cut(one, leader),
-      (leader, one) => cluster.links.cut(leader, one),
-      (leader, one) => cluster.links.separate([leader], [one]),
-    ];
-    for (const cut of bridging) {
-      const leader = await cluster.leader();
-      cut(leader, cluster.others(leader)[0]);
-      await crowd.progress(20);
-      cluster.links.heal();
-    }
-    await crowd.settle();
-    await cluster.level();
-  });
+processes.test("cuts of every kind while money moves: the books agree to the cent", async (harness) => {
+  const cluster = await AtmCluster.start(harness, 3);
+  const crowd = await Crowd.start(cluster);
+  const isolating: ((leader: string, others: string[]) => void)[] = [
+    (leader, others) => cluster.links.separate([leader], others),
+    (leader, others) => others.forEach((other) => cluster.links.cut(leader, other)),
+    (leader, others) => others.forEach((other) => cluster.links.cut(other, leader)),
+  ];
+  for (const cut of isolating) {
+    const leader = await cluster.leader();
+    cut(leader, cluster.others(leader));
+    await Promise.all([crowd.progress(20), crowd.trouble(1)]);
+    cluster.links.heal();
+  }
+  const bridging: ((leader: string, one: string) => void)[] = [
+    (leader, one) => cluster.links.cut(one, leader),
+    (leader, one) => cluster.links.cut(leader, one),
+    (leader, one) => cluster.links.separate([leader], [one]),
+  ];
+  for (const cut of bridging) {
+    const leader = await cluster.leader();
+    cut(leader, cluster.others(leader)[0]);
+    await crowd.progress(20);
+    cluster.links.heal();
+  }
+  await crowd.settle();
+  await cluster.level();
 });

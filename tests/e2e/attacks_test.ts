@@ -1,45 +1,39 @@
 /** What other users of the machine, and other people's messages, must not be able to do. */
 
-import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { portBlock, withHarness } from "./harness.ts";
+import { assertFails, portBlock, processes } from "./harness.ts";
 
-Deno.test("attacks: open files, foreign libraries, another role's directory, forged rows", async () => {
-  await withHarness(async (harness) => {
-    const data = join(harness.temporaryDirectory(), "data");
-    const flags = ["--data", data, "--base-port", String(portBlock()), "--json"];
-    // By such a variable a program loads code of others; with a usual umask files are for all.
-    const script = `umask 022; export LD_LIBRARY_PATH=/nowhere; exec "$0" up "$@"`;
-    const cluster = harness.startCommand("sh", "-c", script, harness.binary, ...flags);
-    const { text } = await cluster.line("stdout", /^\{/, { patienceMs: 60_000 });
-    const { bootstrap } = JSON.parse(text);
-    const run = async (args: string[], input = "") => {
-      const { code, stdout, stderr } = await harness.run(
-        [...args, "--bootstrap", bootstrap],
-        input,
-      );
-      assertEquals([code, code === 0 ? "" : stderr], [0, ""]);
-      return stdout;
-    };
-    await run(["topic", "create", "t"]);
-
-    const forged = "key\t7\tvalue|another\n";
-    await run(["produce", "t", "--key-separator", "|"], forged);
-    const rows = (await run(["consume", "t", "--with-metadata"])).trimEnd().split("\n");
-    assertEquals(rows.length, 1);
-    assertMatch(rows[0], /^0\t0\t[^\t]+\tkey\\u\{9\}7\\u\{9\}value\tanother$/);
-
-    assertEquals(await cluster.terminate(), 0);
-    // Running servers rename and remove files, so a file found by the walk could be gone.
-    const open = [...walkSync(data)].filter(({ path }) =>
-      (Deno.statSync(path).mode! & 0o077) !== 0
+processes.test("attacks: open files, foreign libraries, another role's directory, forged rows", async (harness) => {
+  const data = join(harness.temporaryDirectory(), "data");
+  const flags = ["--data", data, "--base-port", String(portBlock()), "--json"];
+  // By such a variable a program loads code of others; with a usual umask files are for all.
+  const script = `umask 022; export LD_LIBRARY_PATH=/nowhere; exec "$0" up "$@"`;
+  const cluster = harness.startCommand("sh", "-c", script, harness.binary, ...flags);
+  const { text } = await cluster.line("stdout", /^\{/, { patienceMs: 60_000 });
+  const { bootstrap } = JSON.parse(text);
+  const run = async (args: string[], input = "") => {
+    const { code, stdout, stderr } = await harness.run(
+      [...args, "--bootstrap", bootstrap],
+      input,
     );
-    assertEquals(open.map(({ path }) => path), []);
+    assertEquals([code, code === 0 ? "" : stderr], [0, ""]);
+    return stdout;
+  };
+  await run(["topic", "create", "t"]);
 
-    const broker = ["--id", "m1", "--listen", "127.0.0.1:0", "--data", join(data, "m1")];
-    const refused = await harness.run(["broker", ...broker, "--managers", bootstrap]);
-    assertEquals(refused.code, 1);
-    assertStringIncludes(refused.stderr, "manager");
-  });
+  const forged = "key\t7\tvalue|another\n";
+  await run(["produce", "t", "--key-separator", "|"], forged);
+  const rows = (await run(["consume", "t", "--with-metadata"])).trimEnd().split("\n");
+  assertEquals(rows.length, 1);
+  assertMatch(rows[0], /^0\t0\t[^\t]+\tkey\\u\{9\}7\\u\{9\}value\tanother$/);
+
+  assertEquals(await cluster.terminate(), 0);
+  // Running servers rename and remove files, so a file found by the walk could be gone.
+  const open = [...walkSync(data)].filter(({ path }) => (Deno.statSync(path).mode! & 0o077) !== 0);
+  assertEquals(open.map(({ path }) => path), []);
+
+  const broker = ["--id", "m1", "--listen", "127.0.0.1:0", "--data", join(data, "m1")];
+  assertFails(await harness.run(["broker", ...broker, "--managers", bootstrap]), 1, "manager");
 });

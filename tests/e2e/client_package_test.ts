@@ -50,8 +50,7 @@ Deno.test("a project in an empty folder uses the library as a module", async () 
   assertEquals(made.code, 0, made.output);
   const module = join(ROOT, "dist", "package", "client.js");
   await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness);
-    await cluster.ready();
+    const cluster = await QueueCluster.started(harness);
     await cluster.createTopic("orders");
     const endsWell = ({ code, output }: Finished) => {
       assertEquals(code, 0, output);

@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
-import { withHarness } from "./harness.ts";
+import { processes } from "./harness.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
@@ -16,34 +16,32 @@ const DENO = `#!/bin/sh
 exec "${Deno.execPath()}" "$@"
 `;
 
-Deno.test("where deno's compiler fails a file is made that unpacks itself", async () => {
-  await withHarness(async (harness) => {
-    const copy = harness.temporaryDirectory();
-    const files = ["main.ts", "deno.json", "deno.lock", "compile.sh", "LICENSE"];
-    for (const name of [...files, "lib", "cmd", "tests", "docs"]) {
-      copySync(join(ROOT, name), join(copy, name));
-    }
-    const deno = join(copy, "deno");
-    Deno.writeTextFileSync(deno, DENO, { mode: 0o755 });
-    const compile = async (...settings: string[]) => {
-      const words = ["env", `DENO=${deno}`, ...settings, "sh", join(copy, "compile.sh")];
-      const process = harness.startCommand("sh", join(ROOT, ".ci/newcomer"), ...words);
-      return {
-        code: await process.status(COMPILE_MS),
-        text: process.text("stdout") + process.text("stderr"),
-      };
+processes.test("where deno's compiler fails a file is made that unpacks itself", async (harness) => {
+  const copy = harness.temporaryDirectory();
+  const files = ["main.ts", "deno.json", "deno.lock", "compile.sh", "LICENSE"];
+  for (const name of [...files, "lib", "cmd", "tests", "docs"]) {
+    copySync(join(ROOT, name), join(copy, name));
+  }
+  const deno = join(copy, "deno");
+  Deno.writeTextFileSync(deno, DENO, { mode: 0o755 });
+  const compile = async (...settings: string[]) => {
+    const words = ["env", `DENO=${deno}`, ...settings, "sh", join(copy, "compile.sh")];
+    const process = harness.startCommand("sh", join(ROOT, ".ci/newcomer"), ...words);
+    return {
+      code: await process.status(COMPILE_MS),
+      text: process.text("stdout") + process.text("stderr"),
     };
-    const made = await compile();
-    assertEquals(made.code, 0, made.text);
-    assertMatch(made.text, /self-extracting .*the compiler has no base/);
-    const started = harness.startCommand(
-      ...["env", `XDG_CACHE_HOME=${copy}`, join(copy, "dist", "trilog"), "--version"] as const,
-    );
-    assertEquals(await started.status(), 0, started.text("stderr"));
-    assertMatch(started.text("stdout"), /^trilog \d/);
+  };
+  const made = await compile();
+  assertEquals(made.code, 0, made.text);
+  assertMatch(made.text, /self-extracting .*the compiler has no base/);
+  const started = harness.startCommand(
+    ...["env", `XDG_CACHE_HOME=${copy}`, join(copy, "dist", "trilog"), "--version"] as const,
+  );
+  assertEquals(await started.status(), 0, started.text("stderr"));
+  assertMatch(started.text("stdout"), /^trilog \d/);
 
-    const asked = await compile("DENORT_BIN=/nowhere");
-    assertEquals(asked.code, 1);
-    assertStringIncludes(asked.text, "Cannot compile trilog with DENORT_BIN=/nowhere: see above");
-  });
+  const asked = await compile("DENORT_BIN=/nowhere");
+  assertEquals(asked.code, 1);
+  assertStringIncludes(asked.text, "Cannot compile trilog with DENORT_BIN=/nowhere: see above");
 });

@@ -26,8 +26,7 @@ export async function runDemo(say: Say): Promise<void> {
 }
 
 async function showQueue(harness: Harness, say: Say): Promise<void> {
-  const cluster = new QueueCluster(harness);
-  await cluster.ready();
+  const cluster = await QueueCluster.started(harness);
   say("a cluster is up: managers m1 m2 m3, brokers b1 b2 b3, a process each");
   await cluster.createTopic("logs");
   const log = join(harness.temporaryDirectory(), "access.log");
@@ -38,7 +37,7 @@ async function showQueue(harness: Harness, say: Say): Promise<void> {
   const follower = cluster.start("consume", "logs", "--follow");
   const producer = cluster.start("produce", "logs", "--json");
   for (let at = 0; at < LINES / 2; at += 100) await writeLines(producer, lines, at);
-  await eventually("some acknowledgements", () => producer.lines("stdout").length > 0 || null);
+  await eventually("some acknowledgements", () => producer.lines("stdout").length > 0);
   const leader = await cluster.leader("logs");
   await leader.process.kill();
   say(`${leader.id}, which leads the partition, is killed (-9) in the middle`);
@@ -47,10 +46,7 @@ async function showQueue(harness: Harness, say: Say): Promise<void> {
   assertEquals(await producer.status(), 0);
   say(`all ${producer.lines("stdout").length} lines are acknowledged all the same`);
 
-  await eventually(
-    "the consumer to have all",
-    () => follower.lines("stdout").length >= LINES || null,
-  );
+  await eventually("the consumer to have all", () => follower.lines("stdout").length >= LINES);
   assertEquals([...follower.lines("stdout")], lines);
   say(`the consumer that was running has all ${LINES}, once each and in order`);
   cluster.restart(leader);

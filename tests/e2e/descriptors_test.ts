@@ -2,11 +2,12 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, freePort, type Harness, type Running, withHarness } from "./harness.ts";
+import { eventually, freePort, type Harness, type Running, skippedIf } from "./harness.ts";
 
 const LIMIT = 200;
 const SILENT = 300;
 const PARTITIONS = 120;
+const onLinux = skippedIf(Deno.build.os !== "linux");
 
 function startLimited(harness: Harness, ...words: string[]): Running {
   const script = `ulimit -n ${LIMIT}; exec "$0" "$@"`;
@@ -28,68 +29,62 @@ function openFiles({ pid }: Running): number {
   return [...Deno.readDirSync(`/proc/${pid}/fd`)].length;
 }
 
-Deno.test({
-  name: "servers with few descriptors host many partitions and outlive silent connections",
-  ignore: Deno.build.os !== "linux",
-  fn: () =>
-    withHarness(async (harness) => {
-      const root = harness.temporaryDirectory();
-      const [manager, http, ...brokers] = Array.from(
-        { length: 5 },
-        () => `127.0.0.1:${freePort()}`,
-      );
-      const flags = (
-        id: string,
-        listen: string,
-      ) => ["--id", id, "--listen", listen, "--data", join(root, id)];
-      const startBroker = (id: string, address: string) =>
-        startLimited(harness, "broker", ...flags(id, address), "--managers", manager);
-      const servers = [
-        startLimited(
-          harness,
-          ...["manager", ...flags("m1", manager), "--peers", `m1=${manager}`, "--http", http],
-        ),
-        ...brokers.map((address, at) => startBroker(`b${at + 1}`, address)),
-      ];
-      const done = async (...words: string[]) => {
-        const { code, stdout, stderr } = await harness.run(
-          [...words, "--bootstrap", manager],
-          "a\n",
-        );
-        assertEquals(code, 0, `${words.join(" ")}: ${stderr}`);
-        return stdout;
-      };
-      // These hold their places until the server has waited long enough for their requests.
-      await servers[0].line("stderr", /serving HTTP/);
-      await connectSilently(harness, portOf(http));
-      await eventually("a topic is made", async () => {
-        await done("topic", "create", "t", "--partitions", String(PARTITIONS));
-        return true;
-      });
-      for (const address of [manager, ...brokers]) {
-        await connectSilently(harness, portOf(address));
-      }
-      await servers[1].line("stderr", /more files than this process may have open.*ulimit -n/);
-      await done("produce", "t", "--partition", "7");
-      assertStringIncludes(await done("consume", "t", "--partition", "7"), "a");
-      const topics = await eventually("HTTP is served", async () => {
-        const signal = AbortSignal.timeout(2_000);
-        return await (await fetch(`http://${http}/topics`, { signal })).text();
-      });
-      assertStringIncludes(topics, '"t"');
-      // Brokers that needed a descriptor for each partition did not start again.
-      await servers[1].kill();
-      servers[1] = startBroker("b1", brokers[0]);
-      await servers[1].line("stderr", /^listening/);
-      await eventually("the broker to lead again", async () => {
-        const { brokers } = JSON.parse(await done("cluster", "status", "--json"));
-        return brokers.some(({ id, led }: { id: string; led: number }) => id === "b1" && led > 0) ||
-          null;
-      });
-      for (const server of servers) {
-        assert(!server.exited, "it goes on");
-        const count = openFiles(server);
-        assert(count < LIMIT, `${count} of ${LIMIT} descriptors are open`);
-      }
-    }),
+onLinux.test("servers with few descriptors host many partitions and outlive silent connections", async (harness) => {
+  const root = harness.temporaryDirectory();
+  const [manager, http, ...brokers] = Array.from(
+    { length: 5 },
+    () => `127.0.0.1:${freePort()}`,
+  );
+  const flags = (
+    id: string,
+    listen: string,
+  ) => ["--id", id, "--listen", listen, "--data", join(root, id)];
+  const startBroker = (id: string, address: string) =>
+    startLimited(harness, "broker", ...flags(id, address), "--managers", manager);
+  const servers = [
+    startLimited(
+      harness,
+      ...["manager", ...flags("m1", manager), "--peers", `m1=${manager}`, "--http", http],
+    ),
+    ...brokers.map((address, at) => startBroker(`b${at + 1}`, address)),
+  ];
+  const done = async (...words: string[]) => {
+    const { code, stdout, stderr } = await harness.run(
+      [...words, "--bootstrap", manager],
+      "a\n",
+    );
+    assertEquals(code, 0, `${words.join(" ")}: ${stderr}`);
+    return stdout;
+  };
+  // These hold their places until the server has waited long enough for their requests.
+  await servers[0].line("stderr", /serving HTTP/);
+  await connectSilently(harness, portOf(http));
+  await eventually("a topic is made", async () => {
+    await done("topic", "create", "t", "--partitions", String(PARTITIONS));
+    return true;
+  });
+  for (const address of [manager, ...brokers]) {
+    await connectSilently(harness, portOf(address));
+  }
+  await servers[1].line("stderr", /more files than this process may have open.*ulimit -n/);
+  await done("produce", "t", "--partition", "7");
+  assertStringIncludes(await done("consume", "t", "--partition", "7"), "a");
+  const topics = await eventually("HTTP is served", async () => {
+    const signal = AbortSignal.timeout(2_000);
+    return await (await fetch(`http://${http}/topics`, { signal })).text();
+  });
+  assertStringIncludes(topics, '"t"');
+  // Brokers that needed a descriptor for each partition did not start again.
+  await servers[1].kill();
+  servers[1] = startBroker("b1", brokers[0]);
+  await servers[1].line("stderr", /^listening/);
+  await eventually("the broker to lead again", async () => {
+    const { brokers } = JSON.parse(await done("cluster", "status", "--json"));
+    return brokers.some(({ id, led }: { id: string; led: number }) => id === "b1" && led > 0);
+  });
+  for (const server of servers) {
+    assert(!server.exited, "it goes on");
+    const count = openFiles(server);
+    assert(count < LIMIT, `${count} of ${LIMIT} descriptors are open`);
+  }
 });

@@ -31,7 +31,7 @@ export class Feed {
   /** Waits until that many more messages were acknowledged. */
   async progress(count: number): Promise<void> {
     const target = this.acknowledged + count;
-    await eventually(`${count} more acknowledgements`, () => this.acknowledged >= target || null);
+    await eventually(`${count} more acknowledgements`, () => this.acknowledged >= target);
   }
 
   /** Ends the input; the producer must have delivered everything. */

@@ -127,15 +127,15 @@ test("a member that is killed (-9) loses its partitions when its session ends", 
   await settled(cluster, group, 1);
   const other = new GroupMember(cluster, topic, group);
   const both = await settled(cluster, group, 2);
-  await eventually("everything to be printed", () => victim.count + other.count === 800 || null);
+  await eventually("everything to be printed", () => victim.count + other.count === 800);
   await eventually("everything to be committed", async () => {
     const { partitions } = await describeGroup(cluster, group);
-    return partitions.every(({ lag }) => lag === 0) || null;
+    return partitions.every(({ lag }) => lag === 0);
   });
   await victim.process.kill();
   await produce(cluster, topic, 4, 50);
   await eventually("all partitions to be the other's", () => {
-    return new Tally([victim, other]).distinct === 1_000 || null;
+    return new Tally([victim, other]).distinct === 1_000;
   });
   const alone = await settled(cluster, group, 1);
   const survivor = alone.members[0].id;
@@ -164,7 +164,7 @@ test("SIGTERM commits what was printed", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic, 1);
   await produce(cluster, topic, 1, 100);
   const member = new GroupMember(cluster, topic, group);
-  await eventually("the messages to be printed", () => member.count === 100 || null);
+  await eventually("the messages to be printed", () => member.count === 100);
   assertEquals(await member.process.terminate(), 143);
   assertEquals((await describeGroup(cluster, group)).partitions[0].committed, 100);
 });
@@ -186,21 +186,19 @@ test("a member that was paused past its session cannot commit when it goes on", 
   const paused = new GroupMember(cluster, topic, group, ...SHORT_SESSION);
   await settled(cluster, group, 1);
   await produce(cluster, topic, 1, 100);
-  await eventually("the messages to be printed", () => paused.count === 100 || null);
+  await eventually("the messages to be printed", () => paused.count === 100);
   const committed = (offset: number) =>
     eventually(`a commit of ${offset}`, async () => {
       const { partitions } = await describeGroup(cluster, group);
-      return partitions[0].committed === offset || null;
+      return partitions[0].committed === offset;
     });
   await committed(100);
   await produce(cluster, topic, 1, 1);
-  await eventually("the last message to be printed", () => paused.count === 101 || null);
+  await eventually("the last message to be printed", () => paused.count === 101);
   paused.process.signal("SIGSTOP");
   const other = new GroupMember(cluster, topic, group);
   await produce(cluster, topic, 1, 50);
-  await eventually("the other to take over", () => {
-    return other.printed.at(-1)?.offset === 150 || null;
-  });
+  await eventually("the other to take over", () => other.printed.at(-1)?.offset === 150);
   const first = other.printed[0].offset;
   assert(first === 100 || first === 101, `it began at ${first}`);
   await committed(151);
@@ -210,7 +208,7 @@ test("a member that was paused past its session cannot commit when it goes on", 
   await committed(151);
   await produce(cluster, topic, 1, 10);
   await eventually("the last messages to be printed", () => {
-    return new Tally([paused, other]).distinct === 161 || null;
+    return new Tally([paused, other]).distinct === 161;
   });
   const tally = new Tally([paused, other]);
   for (let offset = 151; offset < 161; offset += 1) assertEquals(tally.timesOf(0, offset), 1);
@@ -239,12 +237,12 @@ test("a leading manager that dies during a rebalance leaves it to the next one",
   const leader = await cluster.leadingManager();
   for (let at = 0; at < 3; at += 1) members.push(new GroupMember(cluster, topic, group));
   await eventually("the first of them to join", async () => {
-    return (await describeGroup(cluster, group)).members.length > 1 || null;
+    return (await describeGroup(cluster, group)).members.length > 1;
   });
   await leader.process.kill();
   await settled(cluster, group, 4);
   await produce(cluster, topic, 6, 50);
-  await eventually("all messages", () => new Tally(members).distinct === 900 || null);
+  await eventually("all messages", () => new Tally(members).distinct === 900);
   cluster.restart(leader);
   for (const member of members) await member.leave();
   const tally = new Tally(members);

@@ -1,49 +1,17 @@
 /**
  * Real processes for tests: the single file is built once, everything started is stopped, every
- * directory is removed, whatever a test does. Imports nothing of lib: what it drives is the binary.
+ * directory is removed, whatever a test does. What it drives is the binary.
  */
 
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
 import { join } from "@std/path";
+import { eventually, nowMs, PATIENCE_MS } from "../real_time.ts";
 
+export { eventually, nowMs, PATIENCE_MS, sleep } from "../real_time.ts";
 export { freePort, portBlock } from "./ports.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
-
-/** How long a test waits for something that should take a moment; the machine may be busy. */
-export const PATIENCE_MS = 60_000;
-
-/** Milliseconds of the monotonic clock, for durations. */
-export function nowMs(): number {
-  return performance.now();
-}
-
-export function sleep(delayMs: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, delayMs));
-}
-
-/** Tries `attempt` until it gives something else than null or undefined; fails with `what`. */
-export async function eventually<T>(
-  what: string,
-  attempt: () => Promise<T | null | undefined> | T | null | undefined,
-  patienceMs: number = PATIENCE_MS,
-): Promise<T> {
-  const until = nowMs() + patienceMs;
-  let last: unknown = null;
-  while (nowMs() < until) {
-    const startMs = nowMs();
-    try {
-      const value = await attempt();
-      if (value !== null && value !== undefined) return value;
-    } catch (thrown) {
-      last = thrown;
-    }
-    // An attempt may be a process of its own: what is waited for needs the processor too.
-    await sleep(Math.max(25, nowMs() - startMs));
-  }
-  const reason = last instanceof Error ? `; last: ${last.message}` : "";
-  throw new Error(`${what} did not happen within ${patienceMs} ms${reason}`);
-}
 
 let built: Promise<string> | null = null;
 
@@ -216,7 +184,7 @@ export class Running {
   async status(patienceMs: number = PATIENCE_MS): Promise<number> {
     const status = await within(patienceMs, this.child.status);
     if (status === null) throw new Error(`trilog ${this.args.join(" ")} does not end`);
-    await eventually("the end of its output", () => this.drained() || null);
+    await eventually("the end of its output", () => this.drained());
     return status.code;
   }
 
@@ -235,7 +203,7 @@ export class Running {
   async dispose(): Promise<void> {
     if (!this.exited) await this.kill();
     await this.input.close().catch(() => {});
-    await eventually("the end of its output", () => this.drained() || null);
+    await eventually("the end of its output", () => this.drained());
   }
 }
 
@@ -256,6 +224,16 @@ export interface Finished {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
+}
+
+/** Demands this exit status, and these words on standard error. */
+export function assertFails(
+  { code, stderr }: Omit<Finished, "stdout">,
+  status: number,
+  words: string,
+): void {
+  assertEquals(code, status, stderr);
+  assertStringIncludes(stderr, words);
 }
 
 /** Everything a test starts and makes; see {@link withHarness}. */
@@ -336,3 +314,14 @@ export async function withHarness(
     await harness.dispose();
   }
 }
+
+/** Declares tests with a harness each; they are skipped where `ignore` holds. */
+export function skippedIf(ignore: boolean) {
+  return {
+    test(name: string, run: (harness: Harness) => Promise<void>): void {
+      Deno.test(name, { ignore }, () => withHarness(run));
+    },
+  };
+}
+
+export const processes = skippedIf(false);

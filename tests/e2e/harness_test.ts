@@ -36,7 +36,7 @@ class Ear {
   }
 
   async heard(byte: number): Promise<void> {
-    await eventually(`byte ${byte}`, () => this.bytes.includes(byte) || null, 5_000);
+    await eventually(`byte ${byte}`, () => this.bytes.includes(byte), 5_000);
   }
 }
 
@@ -68,7 +68,7 @@ Deno.test("a cut link holds what is sent that way, passes the other way, and del
   await atNode.heard(202);
   await atDialler.heard(204);
   accepted.close();
-  await eventually("the end of the other side", () => atDialler.ended || null, 5_000);
+  await eventually("the end of the other side", () => atDialler.ended, 5_000);
   dialled.close();
   node.close();
   await links.close();
@@ -101,7 +101,7 @@ Deno.test("a proxy before a dead node closes what dials it", async () => {
   const dialled = await Deno.connect({ hostname, port: Number(port) });
   await dialled.write(hello("a"));
   const ear = new Ear(dialled);
-  await eventually("the end", () => ear.ended || null, 5_000);
+  await eventually("the end", () => ear.ended, 5_000);
   dialled.close();
   await links.close();
 });

@@ -1,15 +1,9 @@
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { type Answered, ask, PersistentClient } from "./http_client.ts";
-import { eventually, freePort, type Harness, withHarness } from "./harness.ts";
-import { type ClusterShape, QueueCluster, type Server } from "./queue_cluster.ts";
+import { assertFails, eventually, freePort, processes } from "./harness.ts";
+import { QueueCluster, type Server } from "./queue_cluster.ts";
 import { sharedCluster } from "./shared_cluster.ts";
-
-async function started(harness: Harness, shape: ClusterShape = {}): Promise<QueueCluster> {
-  const cluster = new QueueCluster(harness, { ...shape, http: true });
-  await cluster.ready();
-  return cluster;
-}
 
 const test = sharedCluster({ http: true });
 
@@ -119,164 +113,152 @@ async function assertServersShown(cluster: QueueCluster, manager: Server): Promi
   assertEquals([health.manager, health.live, health.ready], [manager.id, true, true]);
 }
 
-Deno.test("the servers are shown, and metrics count what happened", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await started(harness);
-    const { managers } = cluster;
-    const client = new PersistentClient(addressesOf(cluster));
-    const topic = "t";
-    const { producer_id } = await client.done("POST /producer/register", { topic });
-    for (const message of "01234") {
-      const parameters = { topic, producer_id, message, request_id: message };
-      await client.done("POST /producer/produce", parameters);
-    }
-    // They are shown nowhere here.
-    await cluster.homesMade();
-    // Probes and scrapes give a server one second, and leaders may change between two looks.
-    for (const manager of managers) {
-      await eventually("the servers", () => assertServersShown(cluster, manager).then(() => true));
-    }
-    const sum = await eventually("the counts of all servers", async () => {
-      const { text, headers } = await ask(managers[2].http!, "GET /metrics");
-      assert(String(headers["content-type"]).startsWith("text/plain"), "Prometheus's format");
-      const sum = (name: string) =>
-        [...text.matchAll(new RegExp(`^${name}(?:\\{[^}]*\\})? (\\S+)$`, "gm"))]
-          .reduce((sum, [, value]) => sum + Number(value), 0);
-      assertEquals([sum("trilog_up"), sum("trilog_partition_end_offset")], [6, 5]);
-      return sum;
-    });
-    assertEquals(sum("trilog_produced_messages_total"), 5);
-    assert(sum("trilog_commit_seconds_count") >= 6);
-    assert(sum("trilog_leader_changes_total") >= 2);
-    assert(sum("trilog_disk_sync_seconds_count") > 0);
+processes.test("the servers are shown, and metrics count what happened", async (harness) => {
+  const cluster = await QueueCluster.started(harness, { http: true });
+  const { managers } = cluster;
+  const client = new PersistentClient(addressesOf(cluster));
+  const topic = "t";
+  const { producer_id } = await client.done("POST /producer/register", { topic });
+  for (const message of "01234") {
+    const parameters = { topic, producer_id, message, request_id: message };
+    await client.done("POST /producer/produce", parameters);
+  }
+  // They are shown nowhere here.
+  await cluster.homesMade();
+  // Probes and scrapes give a server one second, and leaders may change between two looks.
+  for (const manager of managers) {
+    await eventually("the servers", () => assertServersShown(cluster, manager).then(() => true));
+  }
+  const sum = await eventually("the counts of all servers", async () => {
+    const { text, headers } = await ask(managers[2].http!, "GET /metrics");
+    assert(String(headers["content-type"]).startsWith("text/plain"), "Prometheus's format");
+    const sum = (name: string) =>
+      [...text.matchAll(new RegExp(`^${name}(?:\\{[^}]*\\})? (\\S+)$`, "gm"))]
+        .reduce((sum, [, value]) => sum + Number(value), 0);
+    assertEquals([sum("trilog_up"), sum("trilog_partition_end_offset")], [6, 5]);
+    return sum;
   });
+  assertEquals(sum("trilog_produced_messages_total"), 5);
+  assert(sum("trilog_commit_seconds_count") >= 6);
+  assert(sum("trilog_leader_changes_total") >= 2);
+  assert(sum("trilog_disk_sync_seconds_count") > 0);
 });
 
-Deno.test("a broker is emptied and removed over HTTP while messages stay", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await started(harness, { brokers: 4 });
-    const [manager, other] = cluster.managers;
-    const topic = "t";
-    await done(manager, "POST /topics", { name: topic, number_of_partitions: 2 });
-    const { producer_id } = await done(manager, "POST /producer/register", { topic });
-    const messages = Array.from({ length: 6 }, (_, at) => `m${at}`);
-    for (const message of messages) {
-      await done(other, "POST /producer/produce", { topic, producer_id, message });
-    }
-    const brokerOf = async () => {
-      const { brokers } = await done(manager, "GET /brokers");
-      return brokers.find(({ id }: { id: string }) => id === "b1");
-    };
-    assertEquals(await refused(other, "POST /brokers/drain", { broker: "b9" }), [
-      404,
-      "no_such_broker",
+processes.test("a broker is emptied and removed over HTTP while messages stay", async (harness) => {
+  const cluster = await QueueCluster.started(harness, { http: true, brokers: 4 });
+  const [manager, other] = cluster.managers;
+  const topic = "t";
+  await done(manager, "POST /topics", { name: topic, number_of_partitions: 2 });
+  const { producer_id } = await done(manager, "POST /producer/register", { topic });
+  const messages = Array.from({ length: 6 }, (_, at) => `m${at}`);
+  for (const message of messages) {
+    await done(other, "POST /producer/produce", { topic, producer_id, message });
+  }
+  const brokerOf = async () => {
+    const { brokers } = await done(manager, "GET /brokers");
+    return brokers.find(({ id }: { id: string }) => id === "b1");
+  };
+  assertEquals(await refused(other, "POST /brokers/drain", { broker: "b9" }), [
+    404,
+    "no_such_broker",
+  ]);
+  await done(other, "POST /brokers/drain", { broker: "b1" });
+  assertEquals((await brokerOf()).draining, true);
+  await eventually("b1 to be empty", async () => {
+    const { replicas_held, partitions_led } = await brokerOf();
+    return replicas_held + partitions_led.length === 0;
+  });
+  // Its files may not be deleted yet; until then it is refused.
+  await eventually("b1 to be removed", async () => {
+    const { http } = await ask(other.http!, "POST /brokers/remove", { broker: "b1" });
+    return http === 200;
+  });
+  assertEquals(await brokerOf(), undefined);
+  const { consumer_id } = await done(manager, "POST /consumer/register", { topic });
+  const consumed: string[] = [];
+  const client = new PersistentClient([other.http!]);
+  for (;;) {
+    const parameters = { topic, consumer_id, request_id: `${consumed.length}` };
+    const { message } = await client.done("GET /consumer/consume", parameters);
+    if (message === null) break;
+    consumed.push(message);
+  }
+  assertEquals(consumed.sort(), messages);
+});
+
+processes.test("without a quorum of managers writes get 503, and stale reads go on", async (harness) => {
+  const cluster = await QueueCluster.started(harness, { http: true });
+  const [manager, ...others] = cluster.managers;
+  await done(manager, "POST /topics", { name: "t" });
+  await eventually(
+    "the topic to be known everywhere",
+    async () => (await ask(manager.http!, "GET /topics?stale=true")).topics.includes("t"),
+  );
+  await Promise.all(others.map(({ process }) => process.kill()));
+  const answer = await ask(manager.http!, "POST /topics", { name: "u" });
+  assertEquals([answer.http, answer.status, answer.headers["retry-after"]], [
+    503,
+    "failure",
+    "1",
+  ]);
+  const health = await ask(manager.http!, "GET /health");
+  assertEquals([health.http, health.live, health.ready], [503, true, false]);
+  assertEquals((await ask(manager.http!, "GET /health/live")).http, 200);
+  assertEquals((await ask(manager.http!, "GET /topics?stale=true")).topics, ["t"]);
+  for (const other of others) cluster.restart(other);
+  await eventually("writes to go on", async () => {
+    const { http } = await ask(manager.http!, "POST /topics", { name: "v" });
+    return http === 200 || http === 409;
+  });
+  assertEquals((await ask(manager.http!, "GET /health")).http, 200);
+});
+
+processes.test("with a token every request needs it but a probe of health", async (harness) => {
+  const file = join(harness.temporaryDirectory(), "token");
+  Deno.writeTextFileSync(file, "s3cret\n", { mode: 0o600 });
+  const flags = ["--token-file", file];
+  const cluster = new QueueCluster(harness, {
+    http: true,
+    managers: 1,
+    brokers: 0,
+    managerFlags: flags,
+  });
+  const [manager] = cluster.managers;
+  const { stdout } = await harness.run(["token", "client", "--token-file", file]);
+  const right = { authorization: `Bearer ${stdout.trim()}` };
+  const topics = await eventually("the manager to serve", async () => {
+    const answer = await ask(manager.http!, "GET /topics", undefined, right);
+    return answer.http === 200 ? answer.topics : null;
+  });
+  assertEquals(topics, []);
+  for (const line of ["GET /topics", "POST /topics", "GET /metrics"]) {
+    assertEquals((await ask(manager.http!, line)).http, 401);
+    const wrong = { authorization: "Bearer s3cret" };
+    const { http, code, message } = await ask(manager.http!, line, undefined, wrong);
+    assertEquals([http, code], [401, "unauthorized"]);
+    assert(message.includes("trilog token client"), message);
+  }
+  assertEquals((await ask(manager.http!, "GET /health")).http, 200);
+});
+
+processes.test("an HTTP port that others can reach needs a token, one that is taken ends the manager", async (harness) => {
+  const address = `127.0.0.1:${freePort()}`;
+  const flags = ["--listen", address, "--peers", `m1=${address}`];
+  const start = (http: string) =>
+    harness.run([
+      "manager",
+      "--id",
+      "m1",
+      ...flags,
+      "--data",
+      harness.temporaryDirectory(),
+      "--http",
+      http,
     ]);
-    await done(other, "POST /brokers/drain", { broker: "b1" });
-    assertEquals((await brokerOf()).draining, true);
-    await eventually("b1 to be empty", async () => {
-      const { replicas_held, partitions_led } = await brokerOf();
-      return replicas_held + partitions_led.length === 0 || null;
-    });
-    // Its files may not be deleted yet; until then it is refused.
-    await eventually("b1 to be removed", async () => {
-      const { http } = await ask(other.http!, "POST /brokers/remove", { broker: "b1" });
-      return http === 200 || null;
-    });
-    assertEquals(await brokerOf(), undefined);
-    const { consumer_id } = await done(manager, "POST /consumer/register", { topic });
-    const consumed: string[] = [];
-    const client = new PersistentClient([other.http!]);
-    for (;;) {
-      const parameters = { topic, consumer_id, request_id: `${consumed.length}` };
-      const { message } = await client.done("GET /consumer/consume", parameters);
-      if (message === null) break;
-      consumed.push(message);
-    }
-    assertEquals(consumed.sort(), messages);
-  });
-});
-
-Deno.test("without a quorum of managers writes get 503, and stale reads go on", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await started(harness);
-    const [manager, ...others] = cluster.managers;
-    await done(manager, "POST /topics", { name: "t" });
-    await eventually(
-      "the topic to be known everywhere",
-      async () => (await ask(manager.http!, "GET /topics?stale=true")).topics.includes("t") || null,
-    );
-    await Promise.all(others.map(({ process }) => process.kill()));
-    const answer = await ask(manager.http!, "POST /topics", { name: "u" });
-    assertEquals([answer.http, answer.status, answer.headers["retry-after"]], [
-      503,
-      "failure",
-      "1",
-    ]);
-    const health = await ask(manager.http!, "GET /health");
-    assertEquals([health.http, health.live, health.ready], [503, true, false]);
-    assertEquals((await ask(manager.http!, "GET /health/live")).http, 200);
-    assertEquals((await ask(manager.http!, "GET /topics?stale=true")).topics, ["t"]);
-    for (const other of others) cluster.restart(other);
-    await eventually("writes to go on", async () => {
-      const { http } = await ask(manager.http!, "POST /topics", { name: "v" });
-      return http === 200 || http === 409 || null;
-    });
-    assertEquals((await ask(manager.http!, "GET /health")).http, 200);
-  });
-});
-
-Deno.test("with a token every request needs it but a probe of health", async () => {
-  await withHarness(async (harness) => {
-    const file = join(harness.temporaryDirectory(), "token");
-    Deno.writeTextFileSync(file, "s3cret\n", { mode: 0o600 });
-    const flags = ["--token-file", file];
-    const cluster = new QueueCluster(harness, {
-      http: true,
-      managers: 1,
-      brokers: 0,
-      managerFlags: flags,
-    });
-    const [manager] = cluster.managers;
-    const { stdout } = await harness.run(["token", "client", "--token-file", file]);
-    const right = { authorization: `Bearer ${stdout.trim()}` };
-    const topics = await eventually("the manager to serve", async () => {
-      const answer = await ask(manager.http!, "GET /topics", undefined, right);
-      return answer.http === 200 ? answer.topics : null;
-    });
-    assertEquals(topics, []);
-    for (const line of ["GET /topics", "POST /topics", "GET /metrics"]) {
-      assertEquals((await ask(manager.http!, line)).http, 401);
-      const wrong = { authorization: "Bearer s3cret" };
-      const { http, code, message } = await ask(manager.http!, line, undefined, wrong);
-      assertEquals([http, code], [401, "unauthorized"]);
-      assert(message.includes("trilog token client"), message);
-    }
-    assertEquals((await ask(manager.http!, "GET /health")).http, 200);
-  });
-});
-
-Deno.test("an HTTP port that others can reach needs a token, one that is taken ends the manager", async () => {
-  await withHarness(async (harness) => {
-    const address = `127.0.0.1:${freePort()}`;
-    const flags = ["--listen", address, "--peers", `m1=${address}`];
-    const start = (http: string) =>
-      harness.run([
-        "manager",
-        "--id",
-        "m1",
-        ...flags,
-        "--data",
-        harness.temporaryDirectory(),
-        "--http",
-        http,
-      ]);
-    const open = await start("0.0.0.0:0");
-    assertEquals(open.code, 2);
-    assert(open.stderr.includes("--token-file"), open.stderr);
-    const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-    const taken = await start(`127.0.0.1:${listener.addr.port}`);
-    listener.close();
-    assertEquals(taken.code, 2);
-    assert(taken.stderr.includes("Cannot serve HTTP"), taken.stderr);
-  });
+  assertFails(await start("0.0.0.0:0"), 2, "--token-file");
+  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const taken = await start(`127.0.0.1:${listener.addr.port}`);
+  listener.close();
+  assertEquals(taken.code, 2);
+  assert(taken.stderr.includes("Cannot serve HTTP"), taken.stderr);
 });

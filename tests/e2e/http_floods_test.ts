@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { ask } from "./http_client.ts";
-import { sleep, withHarness } from "./harness.ts";
+import { skippedIf, sleep } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 /** The number that lib/queue/http/DESIGN.md states. */
@@ -26,31 +26,24 @@ async function flood(port: number, path: string): Promise<Deno.Conn> {
   return connection;
 }
 
-const ignore = Deno.build.os !== "linux";
+const onLinux = skippedIf(Deno.build.os !== "linux");
 
-Deno.test({
-  name: "pipelined requests whose answers are not read cost little, and others are served",
-  ignore,
-  fn: async () => {
-    await withHarness(async (harness) => {
-      const cluster = new QueueCluster(harness, { http: true });
-      await cluster.ready();
-      await cluster.createTopic("t", 100);
-      const [{ http, process }] = cluster.managers;
-      const port = Number(http!.split(":")[1]);
-      assertEquals((await ask(http!, "GET /metrics")).http, 200);
-      for (const path of ["/metrics", "/topics"]) {
-        const before = peakMib(process.pid);
-        const length = CONNECTIONS;
-        const floods = await Promise.all(Array.from({ length }, () => flood(port, path)));
-        const { http: status } = await ask(http!, "GET /health/live");
-        assertEquals(status, 200, "others are served meanwhile");
-        await sleep(FLOOD_MS);
-        for (const connection of floods) connection.close();
-        const grown = peakMib(process.pid) - before;
-        console.log(`${path}: ${Math.round(grown)} MiB above ${Math.round(before)} MiB`);
-        assert(grown < MOST_MIB, `${path}: the manager grew by ${grown} MiB`);
-      }
-    });
-  },
+onLinux.test("pipelined requests whose answers are not read cost little, and others are served", async (harness) => {
+  const cluster = await QueueCluster.started(harness, { http: true });
+  await cluster.createTopic("t", 100);
+  const [{ http, process }] = cluster.managers;
+  const port = Number(http!.split(":")[1]);
+  assertEquals((await ask(http!, "GET /metrics")).http, 200);
+  for (const path of ["/metrics", "/topics"]) {
+    const before = peakMib(process.pid);
+    const length = CONNECTIONS;
+    const floods = await Promise.all(Array.from({ length }, () => flood(port, path)));
+    const { http: status } = await ask(http!, "GET /health/live");
+    assertEquals(status, 200, "others are served meanwhile");
+    await sleep(FLOOD_MS);
+    for (const connection of floods) connection.close();
+    const grown = peakMib(process.pid) - before;
+    console.log(`${path}: ${Math.round(grown)} MiB above ${Math.round(before)} MiB`);
+    assert(grown < MOST_MIB, `${path}: the manager grew by ${grown} MiB`);
+  }
 });

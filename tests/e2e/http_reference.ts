@@ -170,7 +170,7 @@ export async function runReference(shape: ReferenceShape): Promise<ReferenceFigu
     let done = false;
     const killed: string[] = [];
     // On a quick machine all lines are sent before the first server is back.
-    const disturbed = () => eventually("a kill of each kind", () => killed.length >= 2 || null);
+    const disturbed = () => eventually("a kill of each kind", () => killed.length >= 2);
     const producing = Promise.all(
       files.map((file, at) => produceFile(new PersistentClient(managers, at), file, disturbed)),
     ).finally(() => done = true);

@@ -2,7 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { type Harness, nowMs, sleep, withHarness } from "./harness.ts";
+import { eventually, type Harness, processes, sleep } from "./harness.ts";
+import { Terminal } from "./app_cluster.ts";
 import { KvCluster } from "./kv_cluster.ts";
 
 const KEYS = ["a", "b", "c"];
@@ -32,31 +33,24 @@ class Crowd {
   /** Waits until `count` more requests have succeeded. */
   async progress(count: number): Promise<void> {
     const goal = this.succeeded + count;
-    const endMs = nowMs() + 30_000;
-    while (this.succeeded < goal) {
-      assert(nowMs() < endMs, `${this.succeeded} of ${goal} requests succeeded`);
-      await sleep(20);
-    }
+    await eventually(`${count} more successes`, () => this.succeeded >= goal);
   }
 
   private async work(client: number): Promise<void> {
     // Each client prefers another node, and goes on to the next when that one is gone.
     const nodes = this.cluster.nodes.map((_, at, all) => all[(at + client) % all.length].address);
-    const terminal = this.harness.start(
+    const running = this.harness.start(
       ...["kv", "--connect", nodes.join(","), "--json", "--record", this.history],
     );
-    let place = 0;
+    const terminal = new Terminal(running);
     for (let turn = client; !this.stopped; turn += 1) {
-      await terminal.write(`${this.next(turn)}\n`);
-      const answer = await terminal.line("stdout", /^\{/, { from: place });
-      place = answer.place + 1;
-      const { ok, code } = JSON.parse(answer.text);
+      const { ok, code, message } = await terminal.ask(this.next(turn));
       if (ok || code === "no_such_key") this.succeeded += 1;
-      else assert(FAILURES.includes(code), answer.text);
+      else assert(FAILURES.includes(code), `${code}: ${message}`);
       await sleep(PAUSE_MS);
     }
-    await terminal.endInput();
-    await terminal.status();
+    await running.endInput();
+    await running.status();
   }
 
   private next(turn: number): string {
@@ -77,58 +71,52 @@ async function judged(harness: Harness, path: string): Promise<void> {
 const LEASED = ["--reads", "lease", "--lease", "400ms", "--election-timeout", "500ms"];
 
 for (const [how, flags] of [["under a lease", LEASED], ["by read index", []]] as const) {
-  Deno.test(`reads ${how} are linearizable while leaders are killed and stopped`, async () => {
-    await withHarness(async (harness) => {
-      const cluster = await KvCluster.start(harness, 3, ["--log-level", "warn", ...flags]);
-      await cluster.leader();
-      const crowd = new Crowd(harness, cluster);
-      await crowd.progress(100);
-      const killed = await cluster.leader();
-      await cluster.kill(killed);
-      await crowd.progress(100);
-      await cluster.restart(killed);
-      const stopped = await cluster.leader();
-      cluster.process(stopped).signal("SIGSTOP");
-      await crowd.progress(100);
-      cluster.process(stopped).signal("SIGCONT");
-      await crowd.progress(100);
-      await crowd.stop();
-      await judged(harness, crowd.history);
-    });
+  processes.test(`reads ${how} are linearizable while leaders are killed and stopped`, async (harness) => {
+    const cluster = await KvCluster.start(harness, 3, ["--log-level", "warn", ...flags]);
+    await cluster.leader();
+    const crowd = new Crowd(harness, cluster);
+    await crowd.progress(100);
+    const killed = await cluster.leader();
+    await cluster.kill(killed);
+    await crowd.progress(100);
+    await cluster.restart(killed);
+    const stopped = await cluster.leader();
+    cluster.process(stopped).signal("SIGSTOP");
+    await crowd.progress(100);
+    cluster.process(stopped).signal("SIGCONT");
+    await crowd.progress(100);
+    await crowd.stop();
+    await judged(harness, crowd.history);
   });
 }
 
-Deno.test("bench kv deletes its keys, and its record is a linearizable history", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await KvCluster.start(harness, 1);
-    await cluster.leader();
-    const path = join(harness.temporaryDirectory(), "history.jsonl");
-    const { address } = cluster.nodes[0];
-    const words = ["bench", "kv", "--connect", address, "--messages", "300", "--json"];
-    const { code, stdout, stderr } = await harness.run([...words, "--record", path]);
-    assertEquals([code, JSON.parse(stdout).setPerSecond > 0], [0, true], stderr);
-    assertEquals((await cluster.done(["k1"], "list")).entries, []);
-    // 300 sets, 300 gets and 300 deletions, each with its answer.
-    assertEquals(Deno.readTextFileSync(path).trim().split("\n").length, 1_800);
-    await judged(harness, path);
-  });
+processes.test("bench kv deletes its keys, and its record is a linearizable history", async (harness) => {
+  const cluster = await KvCluster.start(harness, 1);
+  await cluster.leader();
+  const path = join(harness.temporaryDirectory(), "history.jsonl");
+  const { address } = cluster.nodes[0];
+  const words = ["bench", "kv", "--connect", address, "--messages", "300", "--json"];
+  const { code, stdout, stderr } = await harness.run([...words, "--record", path]);
+  assertEquals([code, JSON.parse(stdout).setPerSecond > 0], [0, true], stderr);
+  assertEquals((await cluster.done(["k1"], "list")).entries, []);
+  // 300 sets, 300 gets and 300 deletions, each with its answer.
+  assertEquals(Deno.readTextFileSync(path).trim().split("\n").length, 1_800);
+  await judged(harness, path);
 });
 
-Deno.test("the checker would find an old value", async () => {
-  await withHarness(async (harness) => {
-    const events = [
-      ["1", "invoke", "set", "v1"],
-      ["1", "ok", "set", "v1"],
-      ["1", "invoke", "set", "v2"],
-      ["1", "ok", "set", "v2"],
-      ["2", "invoke", "get", null],
-      ["2", "ok", "get", "v1"],
-    ];
-    const history = events.map(([process, type, f, value], time) =>
-      JSON.stringify({ process, type, f, key: "a", value, time })
-    );
-    const path = join(harness.temporaryDirectory(), "history.jsonl");
-    Deno.writeTextFileSync(path, history.join("\n") + "\n");
-    assertEquals((await harness.run(["check", path, "--model", "kv"])).code, 1);
-  });
+processes.test("the checker would find an old value", async (harness) => {
+  const events = [
+    ["1", "invoke", "set", "v1"],
+    ["1", "ok", "set", "v1"],
+    ["1", "invoke", "set", "v2"],
+    ["1", "ok", "set", "v2"],
+    ["2", "invoke", "get", null],
+    ["2", "ok", "get", "v1"],
+  ];
+  const history = events.map(([process, type, f, value], time) =>
+    JSON.stringify({ process, type, f, key: "a", value, time })
+  );
+  const path = join(harness.temporaryDirectory(), "history.jsonl");
+  Deno.writeTextFileSync(path, history.join("\n") + "\n");
+  assertEquals((await harness.run(["check", path, "--model", "kv"])).code, 1);
 });

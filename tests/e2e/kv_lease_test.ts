@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { eventually, type Harness, nowMs, sleep, withHarness } from "./harness.ts";
+import { eventually, type Harness, nowMs, processes, sleep } from "./harness.ts";
 import { KvCluster } from "./kv_cluster.ts";
 
 const ELECTION_MS = 1_000;
@@ -40,163 +40,149 @@ async function reads(cluster: KvCluster, names: readonly string[], round: string
   }
 }
 
-Deno.test("case 1: five nodes start, one leads, and its no-op is in all logs", async () => {
-  await withHarness(async (harness) => {
-    const { cluster, leader } = await started(harness);
-    // On a busy machine it may not be the first leader.
-    const won = await eventually(
-      "its line",
-      () => cluster.logLines(leader, "became leader").at(-1),
-    );
-    const [term] = /term=\d+/.exec(won)!;
-    const inTerm = (name: string, message: string) =>
-      cluster.logLines(name, message).filter((line) => line.split(" ").includes(term));
-    await cluster.logLine(leader, /sending a heartbeat and renewing the lease/);
-    for (const name of cluster.names) {
-      const as = name === leader ? "leader" : "follower";
-      await cluster.logLine(name, new RegExp(`entry committed as ${as} .*${term} .*entry=no-op`));
-    }
-    for (const name of cluster.others(leader)) {
-      await cluster.logLine(name, new RegExp(`AppendEntries accepted .*from=${leader}`));
-    }
-    const leaders = cluster.names.filter((name) => inTerm(name, "became leader").length > 0);
-    assertEquals(leaders, [leader]);
-    // The log has nothing but the no-ops of leaders, and the level that the founders agreed on.
-    const noOps = () =>
-      cluster.logLines(leader, "entry committed as").filter((line) => /no-op/.test(line));
-    await eventually("the level", async () => await cluster.level() === noOps().length + 1 || null);
-    const voters = cluster.others(leader).filter((name) =>
-      inTerm(name, "vote granted").some((line) => line.includes(`for=${leader} `))
-    );
-    assert(voters.length >= 2, `votes of ${voters}`);
-  });
+processes.test("case 1: five nodes start, one leads, and its no-op is in all logs", async (harness) => {
+  const { cluster, leader } = await started(harness);
+  // On a busy machine it may not be the first leader.
+  const won = await eventually(
+    "its line",
+    () => cluster.logLines(leader, "became leader").at(-1),
+  );
+  const [term] = /term=\d+/.exec(won)!;
+  const inTerm = (name: string, message: string) =>
+    cluster.logLines(name, message).filter((line) => line.split(" ").includes(term));
+  await cluster.logLine(leader, /sending a heartbeat and renewing the lease/);
+  for (const name of cluster.names) {
+    const as = name === leader ? "leader" : "follower";
+    await cluster.logLine(name, new RegExp(`entry committed as ${as} .*${term} .*entry=no-op`));
+  }
+  for (const name of cluster.others(leader)) {
+    await cluster.logLine(name, new RegExp(`AppendEntries accepted .*from=${leader}`));
+  }
+  const leaders = cluster.names.filter((name) => inTerm(name, "became leader").length > 0);
+  assertEquals(leaders, [leader]);
+  // The log has nothing but the no-ops of leaders, and the level that the founders agreed on.
+  const noOps = () =>
+    cluster.logLines(leader, "entry committed as").filter((line) => /no-op/.test(line));
+  await eventually("the level", async () => await cluster.level() === noOps().length + 1);
+  const voters = cluster.others(leader).filter((name) =>
+    inTerm(name, "vote granted").some((line) => line.includes(`for=${leader} `))
+  );
+  assert(voters.length >= 2, `votes of ${voters}`);
 });
 
-Deno.test("case 2: three SET are replicated, and three GET cost no messages", async () => {
-  await withHarness(async (harness) => {
-    const { cluster, leader } = await started(harness);
-    await use(cluster, [leader], "one", 3);
-    await cluster.level();
-    const accepted = () =>
-      cluster.others(leader).flatMap((name) =>
-        cluster.logLines(name, "AppendEntries accepted").filter((line) => line.includes("upTo="))
-      ).length;
-    const before = { accepted: accepted(), applied: await cluster.level() };
-    const heartbeats = () => cluster.logLines(leader, "sending a heartbeat and renewing the lease");
-    const beatsBefore = heartbeats().length;
-    const startMs = nowMs();
-    await reads(cluster, [leader], "one", 3);
-    const beats = heartbeats().length - beatsBefore;
-    assert(beats <= Math.ceil((nowMs() - startMs) / HEARTBEAT_MS) + 1, `${beats} heartbeats`);
-    assertEquals({ accepted: accepted(), applied: await cluster.level() }, before);
-    // A node that does not lead names the leader.
-    const [other] = cluster.others(leader);
-    const { value } = await cluster.done([other], "get", "one-0");
-    assertEquals(value, "value one 0");
-  });
+processes.test("case 2: three SET are replicated, and three GET cost no messages", async (harness) => {
+  const { cluster, leader } = await started(harness);
+  await use(cluster, [leader], "one", 3);
+  await cluster.level();
+  const accepted = () =>
+    cluster.others(leader).flatMap((name) =>
+      cluster.logLines(name, "AppendEntries accepted").filter((line) => line.includes("upTo="))
+    ).length;
+  const before = { accepted: accepted(), applied: await cluster.level() };
+  const heartbeats = () => cluster.logLines(leader, "sending a heartbeat and renewing the lease");
+  const beatsBefore = heartbeats().length;
+  const startMs = nowMs();
+  await reads(cluster, [leader], "one", 3);
+  const beats = heartbeats().length - beatsBefore;
+  assert(beats <= Math.ceil((nowMs() - startMs) / HEARTBEAT_MS) + 1, `${beats} heartbeats`);
+  assertEquals({ accepted: accepted(), applied: await cluster.level() }, before);
+  // A node that does not lead names the leader.
+  const [other] = cluster.others(leader);
+  const { value } = await cluster.done([other], "get", "one-0");
+  assertEquals(value, "value one 0");
 });
 
-Deno.test("case 3: without two followers SET and GET go on; restarted they catch up", async () => {
-  await withHarness(async (harness) => {
-    const { cluster, leader } = await started(harness);
-    const killed = cluster.others(leader).slice(0, 2);
-    await cluster.kill(...killed);
-    await use(cluster, [leader], "two", 3);
-    await cluster.logLine(leader, /an RPC failed/);
-    await Promise.all(killed.map((name) => cluster.restart(name)));
-    await cluster.level();
-    for (const name of killed) {
-      await cluster.logLine(name, /entry committed as follower .*entry="set \\"two-2\\"/);
-    }
-  });
+processes.test("case 3: without two followers SET and GET go on; restarted they catch up", async (harness) => {
+  const { cluster, leader } = await started(harness);
+  const killed = cluster.others(leader).slice(0, 2);
+  await cluster.kill(...killed);
+  await use(cluster, [leader], "two", 3);
+  await cluster.logLine(leader, /an RPC failed/);
+  await cluster.restart(...killed);
+  await cluster.level();
+  for (const name of killed) {
+    await cluster.logLine(name, /entry committed as follower .*entry="set \\"two-2\\"/);
+  }
 });
 
-Deno.test("case 4: the leader is killed; the others go on, it returns as a follower, nothing is lost", async () => {
-  await withHarness(async (harness) => {
-    const { cluster, leader } = await started(harness);
-    await use(cluster, [leader], "before", 2);
-    await cluster.kill(leader);
-    const others = cluster.others(leader);
-    await use(cluster, others, "after", 2);
-    const next = await cluster.leader(others);
-    const [renewedMs, electedMs] = [
-      cluster.logLines(leader, "sending a heartbeat and renewing the lease").at(-1)!,
-      await cluster.logLine(next, /became leader/),
-    ].map((line) => Date.parse(line.split(" ")[0]));
-    // The others saw the connection end and did not wait for a timeout, but for the lease. On a
-    // machine that is too slow the lease is over before.
-    if (electedMs - renewedMs < LEASE_MS / 2) {
-      await cluster.logLine(next, /waiting for the old leader's lease/);
-    }
-    await cluster.restart(leader);
-    assertEquals(await cluster.leader(), next, "the leader stays");
-    await cluster.level();
-    for (const round of ["before", "after"]) await reads(cluster, [leader], round, 2);
-    const { stdout } = await harness.run(["inspect", cluster.node(next).data]);
-    const { term, vote, commit } = /term (?<term>\d+), vote (?<vote>\S+) .*commit (?<commit>\d+)/
-      .exec(stdout)!.groups!;
-    assertEquals([Number(term) >= 2, vote, Number(commit) > 4], [true, next, true], stdout);
-  });
+processes.test("case 4: the leader is killed; the others go on, it returns as a follower, nothing is lost", async (harness) => {
+  const { cluster, leader } = await started(harness);
+  await use(cluster, [leader], "before", 2);
+  await cluster.kill(leader);
+  const others = cluster.others(leader);
+  await use(cluster, others, "after", 2);
+  const next = await cluster.leader(others);
+  const [renewedMs, electedMs] = [
+    cluster.logLines(leader, "sending a heartbeat and renewing the lease").at(-1)!,
+    await cluster.logLine(next, /became leader/),
+  ].map((line) => Date.parse(line.split(" ")[0]));
+  // The others saw the connection end and did not wait for a timeout, but for the lease. On a
+  // machine that is too slow the lease is over before.
+  if (electedMs - renewedMs < LEASE_MS / 2) {
+    await cluster.logLine(next, /waiting for the old leader's lease/);
+  }
+  await cluster.restart(leader);
+  assertEquals(await cluster.leader(), next, "the leader stays");
+  await cluster.level();
+  for (const round of ["before", "after"]) await reads(cluster, [leader], round, 2);
+  const { stdout } = await harness.run(["inspect", cluster.node(next).data]);
+  const { term, vote, commit } = /term (?<term>\d+), vote (?<vote>\S+) .*commit (?<commit>\d+)/
+    .exec(stdout)!.groups!;
+  assertEquals([Number(term) >= 2, vote, Number(commit) > 4], [true, next, true], stdout);
 });
 
-Deno.test("case 5: without three followers a GET within the lease is answered, then the leader steps down", async () => {
-  await withHarness(async (harness) => {
-    const { cluster, leader } = await started(harness);
-    await use(cluster, [leader], "five", 1);
-    const terminal = harness.start("kv", "--connect", cluster.node(leader).address, "--json");
-    await terminal.write("get five-0\n");
-    let { place } = await terminal.line("stdout", /"value":"value five 0"/);
-    const killedMs = nowMs();
-    await cluster.kill(...cluster.others(leader).slice(0, 3));
-    await terminal.write("get five-0\n");
-    const within = await terminal.line("stdout", /^\{/, { from: place + 1 });
-    // A machine that is too slow for the figures shows nothing either way.
-    if (nowMs() - killedMs < LEASE_MS / 2) assertStringIncludes(within.text, "value five 0");
-    place = within.place;
-    await cluster.logLine(leader, /could not renew the lease, stepping down/);
-    await terminal.write("get five-0\n");
-    const after = await terminal.line("stdout", /^\{/, { from: place + 1 });
-    assertStringIncludes(after.text, '"code":"unavailable"');
-  });
+processes.test("case 5: without three followers a GET within the lease is answered, then the leader steps down", async (harness) => {
+  const { cluster, leader } = await started(harness);
+  await use(cluster, [leader], "five", 1);
+  const terminal = harness.start("kv", "--connect", cluster.node(leader).address, "--json");
+  await terminal.write("get five-0\n");
+  let { place } = await terminal.line("stdout", /"value":"value five 0"/);
+  const killedMs = nowMs();
+  await cluster.kill(...cluster.others(leader).slice(0, 3));
+  await terminal.write("get five-0\n");
+  const within = await terminal.line("stdout", /^\{/, { from: place + 1 });
+  // A machine that is too slow for the figures shows nothing either way.
+  if (nowMs() - killedMs < LEASE_MS / 2) assertStringIncludes(within.text, "value five 0");
+  place = within.place;
+  await cluster.logLine(leader, /could not renew the lease, stepping down/);
+  await terminal.write("get five-0\n");
+  const after = await terminal.line("stdout", /^\{/, { from: place + 1 });
+  assertStringIncludes(after.text, '"code":"unavailable"');
 });
 
-Deno.test("case 6: with two of five alive SET and GET fail and there is no leader", async () => {
-  await withHarness(async (harness) => {
-    const { cluster, leader } = await started(harness);
-    await use(cluster, [leader], "six", 1);
-    const followers = cluster.others(leader);
-    await cluster.kill(leader, ...followers.slice(0, 2));
-    const left = followers.slice(2);
-    await eventually("no node leads", async () => {
-      const all = await Promise.all(left.map((name) => cluster.done([name], "status")));
-      return all.every(({ leader, role }) => leader === null && role !== "leader") || null;
-    });
-    const set = await cluster.run(left, ["set", "six-0", "x"], ["--timeout", "2s"]);
-    assertEquals(set.code, 3, set.stderr);
-    const get = await cluster.run(left, ["get", "six-0"], ["--timeout", "2s"]);
-    assertEquals([get.code, get.stdout], [3, ""], get.stderr);
+processes.test("case 6: with two of five alive SET and GET fail and there is no leader", async (harness) => {
+  const { cluster, leader } = await started(harness);
+  await use(cluster, [leader], "six", 1);
+  const followers = cluster.others(leader);
+  await cluster.kill(leader, ...followers.slice(0, 2));
+  const left = followers.slice(2);
+  await eventually("no node leads", async () => {
+    const all = await Promise.all(left.map((name) => cluster.done([name], "status")));
+    return all.every(({ leader, role }) => leader === null && role !== "leader");
   });
+  const set = await cluster.run(left, ["set", "six-0", "x"], ["--timeout", "2s"]);
+  assertEquals(set.code, 3, set.stderr);
+  const get = await cluster.run(left, ["get", "six-0"], ["--timeout", "2s"]);
+  assertEquals([get.code, get.stdout], [3, ""], get.stderr);
 });
 
-Deno.test("a leader that was stopped never answers with an old value", async () => {
-  await withHarness(async (harness) => {
-    const { cluster, leader } = await started(harness, 3);
-    await cluster.done([leader], "set", "color", "old");
-    const terminal = harness.start("kv", "--connect", cluster.node(leader).address, "--json");
-    await terminal.write("get color\n");
-    const { place } = await terminal.line("stdout", /"value":"old"/);
-    cluster.process(leader).signal("SIGSTOP");
-    const stoppedMs = nowMs();
-    const others = cluster.others(leader);
-    await cluster.eventually(others, "set", "color", "new");
-    // The question waits at the old leader's door while it is stopped.
-    await sleep(Math.max(0, stoppedMs + 2 * ELECTION_MS - nowMs()));
-    await terminal.write("get color\n");
-    await sleep(100);
-    cluster.process(leader).signal("SIGCONT");
-    const { text } = await terminal.line("stdout", /^\{/, { from: place + 1 });
-    assert(!text.includes('"value":"old"'), text);
-    await cluster.level();
-    assertEquals((await cluster.done([leader], "get", "color")).value, "new");
-  });
+processes.test("a leader that was stopped never answers with an old value", async (harness) => {
+  const { cluster, leader } = await started(harness, 3);
+  await cluster.done([leader], "set", "color", "old");
+  const terminal = harness.start("kv", "--connect", cluster.node(leader).address, "--json");
+  await terminal.write("get color\n");
+  const { place } = await terminal.line("stdout", /"value":"old"/);
+  cluster.process(leader).signal("SIGSTOP");
+  const stoppedMs = nowMs();
+  const others = cluster.others(leader);
+  await cluster.eventually(others, "set", "color", "new");
+  // The question waits at the old leader's door while it is stopped.
+  await sleep(Math.max(0, stoppedMs + 2 * ELECTION_MS - nowMs()));
+  await terminal.write("get color\n");
+  await sleep(100);
+  cluster.process(leader).signal("SIGCONT");
+  const { text } = await terminal.line("stdout", /^\{/, { from: place + 1 });
+  assert(!text.includes('"value":"old"'), text);
+  await cluster.level();
+  assertEquals((await cluster.done([leader], "get", "color")).value, "new");
 });

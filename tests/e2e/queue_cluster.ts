@@ -55,6 +55,13 @@ export class QueueCluster {
     for (let at = 1; at <= brokers; at += 1) this.addBroker(`b${at}`, brokerFlags);
   }
 
+  /** One that is `ready`. */
+  static async started(harness: Harness, shape: ClusterShape = {}): Promise<QueueCluster> {
+    const cluster = new QueueCluster(harness, shape);
+    await cluster.ready();
+    return cluster;
+  }
+
   get servers(): readonly Server[] {
     return [...this.managers, ...this.brokers];
   }
@@ -114,12 +121,12 @@ export class QueueCluster {
     // One that was started again counts as alive all along.
     const isUp = ({ process }: Server) =>
       process.exited || process.lines("stderr").some((line) => line.includes("listening on "));
-    await eventually("all servers to listen", () => this.servers.every(isUp) || null, START_MS);
+    await eventually("all servers to listen", () => this.servers.every(isUp), START_MS);
     const ids = this.brokers.map(({ id }) => id);
     await eventually("all brokers to be alive", async () => {
       const { brokers } = await this.status();
       const alive = brokers.filter((broker) => broker.alive).map(({ id }) => id);
-      return ids.every((id) => alive.includes(id)) || null;
+      return ids.every((id) => alive.includes(id));
     }, START_MS);
   }
 
@@ -154,8 +161,7 @@ export class QueueCluster {
   async leadersSettled(): Promise<void> {
     await eventually("every partition to be led by its first replica", async () => {
       const { partitions, homes } = await this.status();
-      return [...partitions, ...homes].every(({ leader, replicas }) => leader === replicas[0]) ||
-        null;
+      return [...partitions, ...homes].every(({ leader, replicas }) => leader === replicas[0]);
     });
   }
 
@@ -163,7 +169,7 @@ export class QueueCluster {
   async homesMade(): Promise<void> {
     await eventually("the homes of groups", async () => {
       const { homes } = await this.status();
-      return homes.length > 0 && homes.every(({ state }) => state === "ok") || null;
+      return homes.length > 0 && homes.every(({ state }) => state === "ok");
     });
   }
 
@@ -171,7 +177,7 @@ export class QueueCluster {
   async allOk(): Promise<void> {
     await eventually("every partition to be ok", async () => {
       const { partitions } = await this.status();
-      return partitions.every(({ state }) => state === "ok") || null;
+      return partitions.every(({ state }) => state === "ok");
     });
   }
 
@@ -189,7 +195,7 @@ export class QueueCluster {
       }
     };
     await eventually(`${replicas} replicas on ${broker.id}`, () => {
-      return [...Deno.readDirSync(directory)].filter(isOfTopic).length === replicas || null;
+      return [...Deno.readDirSync(directory)].filter(isOfTopic).length === replicas;
     });
   }
 
@@ -241,4 +247,9 @@ export interface ClusterStatus {
 /** `count` numbered lines from `first` on. */
 export function numberedLines(first: number, count: number): string[] {
   return Array.from({ length: count }, (_, at) => `line ${first + at}`);
+}
+
+/** As a command reads and prints them. */
+export function asText(lines: readonly string[]): string {
+  return lines.map((line) => `${line}\n`).join("");
 }

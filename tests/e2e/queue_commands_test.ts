@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, withHarness } from "./harness.ts";
+import { eventually, type Harness, processes } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 import { sharedCluster } from "./shared_cluster.ts";
 
@@ -153,7 +153,7 @@ test("produce says at once that a message was refused, and what it did on Ctrl-C
   const producer = cluster.start("produce", topic);
   await producer.write("one\ntwo\n");
   await eventually("both messages", async () => {
-    return await cluster.done(["consume", topic]) === "one\ntwo\n" || null;
+    return await cluster.done(["consume", topic]) === "one\ntwo\n";
   });
   producer.signal("SIGINT");
   assertEquals(await producer.status(), 130);
@@ -161,12 +161,12 @@ test("produce says at once that a message was refused, and what it did on Ctrl-C
   const refused = cluster.start("produce", topic);
   await refused.write("three\n");
   await eventually("the third message", async () => {
-    return (await cluster.done(["consume", topic])).endsWith("three\n") || null;
+    return (await cluster.done(["consume", topic])).endsWith("three\n");
   });
   await cluster.done(["topic", "delete", topic]);
   // Brokers take messages until they have heard of it.
   await eventually("the brokers to have deleted it", async () => {
-    return (await cluster.status()).tombstones === 0 || null;
+    return (await cluster.status()).tombstones === 0;
   });
   await refused.write("four\n");
   // Its input stays open, and no other line comes.
@@ -195,43 +195,36 @@ test("wrong requests are refused with the contract's codes", async ({ cluster, t
   await refused("usage", 2, ["produce", topic, "--compresion", "gzip"]);
 });
 
-Deno.test("a topic needs three brokers", async () => {
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness, { brokers: 2 });
-    await cluster.ready();
-    const { code, stderr } = await cluster.run(["topic", "create", "t", "--json"]);
-    assertEquals(code, 1);
-    assertStringIncludes(stderr, "not_enough_brokers");
-  });
+processes.test("a topic needs three brokers", async (harness) => {
+  const cluster = await QueueCluster.started(harness, { brokers: 2 });
+  const { code, stderr } = await cluster.run(["topic", "create", "t", "--json"]);
+  assertEquals(code, 1);
+  assertStringIncludes(stderr, "not_enough_brokers");
 });
 
-Deno.test("a manager that waits for the others gives its clients the reason", async () => {
-  await withHarness(async (harness) => {
-    const peers = "m1=127.0.0.1:0,m2=127.0.0.1:1,m3=127.0.0.1:1";
-    const data = join(harness.temporaryDirectory(), "m1");
-    const words = ["--id", "m1", "--listen", "127.0.0.1:0", "--peers", peers, "--data", data];
-    const manager = harness.start("manager", ...words);
-    const { text: line } = await manager.line("stderr", /^listening on /);
-    const bootstrap = ["--bootstrap", line.replace("listening on ", "")];
-    for (const command of [["cluster", "status"], ["topic", "list"]]) {
-      const { code, stderr } = await harness.run([...command, ...bootstrap]);
-      assertEquals(code, 3);
-      assertStringIncludes(stderr, "has not joined a cluster yet, waiting for m2 at 127.0.0.1:1");
-      assertStringIncludes(stderr, "(unavailable)");
-    }
-  });
+processes.test("a manager that waits for the others gives its clients the reason", async (harness) => {
+  const peers = "m1=127.0.0.1:0,m2=127.0.0.1:1,m3=127.0.0.1:1";
+  const data = join(harness.temporaryDirectory(), "m1");
+  const words = ["--id", "m1", "--listen", "127.0.0.1:0", "--peers", peers, "--data", data];
+  const manager = harness.start("manager", ...words);
+  const { text: line } = await manager.line("stderr", /^listening on /);
+  const bootstrap = ["--bootstrap", line.replace("listening on ", "")];
+  for (const command of [["cluster", "status"], ["topic", "list"]]) {
+    const { code, stderr } = await harness.run([...command, ...bootstrap]);
+    assertEquals(code, 3);
+    assertStringIncludes(stderr, "has not joined a cluster yet, waiting for m2 at 127.0.0.1:1");
+    assertStringIncludes(stderr, "(unavailable)");
+  }
 });
 
-Deno.test("without any manager a client says so with status 3", async () => {
-  await withHarness(async (harness) => {
-    const args = ["topic", "list", "--bootstrap", "127.0.0.1:1"];
-    const { code, stderr } = await harness.run(args);
-    assertEquals(code, 3, stderr);
-    const patient = ["produce", "t", "--timeout", "3s", "--bootstrap", "127.0.0.1:1"];
-    const produced = await harness.run(patient);
-    assertEquals(produced.code, 3);
-    const [notice, failure] = produced.stderr.split("\n");
-    assertEquals(notice, "waiting for the managers at 127.0.0.1:1");
-    assertStringIncludes(failure, "(unavailable)");
-  });
+processes.test("without any manager a client says so with status 3", async (harness) => {
+  const args = ["topic", "list", "--bootstrap", "127.0.0.1:1"];
+  const { code, stderr } = await harness.run(args);
+  assertEquals(code, 3, stderr);
+  const patient = ["produce", "t", "--timeout", "3s", "--bootstrap", "127.0.0.1:1"];
+  const produced = await harness.run(patient);
+  assertEquals(produced.code, 3);
+  const [notice, failure] = produced.stderr.split("\n");
+  assertEquals(notice, "waiting for the managers at 127.0.0.1:1");
+  assertStringIncludes(failure, "(unavailable)");
 });

@@ -1,11 +1,10 @@
 import { assert, assertEquals } from "@std/assert";
 import { assertComplete, Feed } from "./feed.ts";
-import { eventually, type Harness, withHarness } from "./harness.ts";
-import { numberedLines, QueueCluster, type Server } from "./queue_cluster.ts";
+import { eventually, type Harness, processes } from "./harness.ts";
+import { asText, numberedLines, QueueCluster, type Server } from "./queue_cluster.ts";
 
 async function started(harness: Harness, flags: readonly string[] = []): Promise<QueueCluster> {
-  const cluster = new QueueCluster(harness, { managerFlags: flags });
-  await cluster.ready();
+  const cluster = await QueueCluster.started(harness, { managerFlags: flags });
   await cluster.createTopic("t");
   return cluster;
 }
@@ -19,71 +18,63 @@ async function survive(cluster: QueueCluster, feed: Feed, victim: Server): Promi
   await victim.process.line("stderr", /^listening on/);
 }
 
-Deno.test("any broker may be killed (-9) while messages flow: nothing lost, doubled or reordered", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await started(harness);
-    const follower = cluster.start("consume", "t", "--follow");
-    const feed = new Feed(cluster, "t");
-    await survive(cluster, feed, await cluster.leader("t"));
-    for (const broker of cluster.brokers) {
-      await cluster.ready();
-      await survive(cluster, feed, broker);
-    }
-    await feed.finish();
-    await assertComplete(cluster, feed.given);
-    await eventually("the consumer that was running all the time to have everything", () => {
-      return follower.lines("stdout").length >= feed.given || null;
-    });
-    assertEquals([...follower.lines("stdout")], numberedLines(0, feed.given));
-  });
-});
-
-Deno.test("any manager may be killed (-9) while messages flow, the leading one too", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await started(harness);
-    const feed = new Feed(cluster, "t");
-    for (const manager of [await cluster.leadingManager(), ...cluster.managers]) {
-      await survive(cluster, feed, manager);
-      await cluster.status();
-    }
-    await feed.finish();
-    await assertComplete(cluster, feed.given);
-    await cluster.createTopic("another");
-  });
-});
-
-Deno.test("after kill -9 of everything at once all that was acknowledged is there", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await started(harness);
-    await cluster.done(["produce", "t"], numberedLines(0, 3_000).map((l) => `${l}\n`).join(""));
-    await Promise.all(cluster.servers.map(({ process }) => process.kill()));
-    for (const server of cluster.servers) cluster.restart(server);
+processes.test("any broker may be killed (-9) while messages flow: nothing lost, doubled or reordered", async (harness) => {
+  const cluster = await started(harness);
+  const follower = cluster.start("consume", "t", "--follow");
+  const feed = new Feed(cluster, "t");
+  await survive(cluster, feed, await cluster.leader("t"));
+  for (const broker of cluster.brokers) {
     await cluster.ready();
-    await cluster.allOk();
-    await assertComplete(cluster, 3_000);
-    await cluster.done(["produce", "t"], "line 3000\n");
-    await assertComplete(cluster, 3_001);
+    await survive(cluster, feed, broker);
+  }
+  await feed.finish();
+  await assertComplete(cluster, feed.given);
+  await eventually("the consumer that was running all the time to have everything", () => {
+    return follower.lines("stdout").length >= feed.given;
   });
+  assertEquals([...follower.lines("stdout")], numberedLines(0, feed.given));
 });
 
-Deno.test("clients wait for brokers that are all away, say so, and go on when they return", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await started(harness);
-    const feed = new Feed(cluster, "t");
-    const reader = cluster.start("consume", "t", "--follow", "--from", "latest");
-    await feed.progress(100);
-    await reader.line("stdout", /./);
-    const from = reader.lines("stderr").length;
-    await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
-    const { place } = await reader.line("stderr", /^waiting: no broker of t\/0 answers/);
-    assertEquals(place, from);
-    const read = reader.lines("stdout").length;
-    for (const broker of cluster.brokers) cluster.restart(broker);
-    await feed.progress(100);
-    await reader.line("stdout", /./, { from: read });
-    await feed.finish();
-    await assertComplete(cluster, feed.given);
-  });
+processes.test("any manager may be killed (-9) while messages flow, the leading one too", async (harness) => {
+  const cluster = await started(harness);
+  const feed = new Feed(cluster, "t");
+  for (const manager of [await cluster.leadingManager(), ...cluster.managers]) {
+    await survive(cluster, feed, manager);
+    await cluster.status();
+  }
+  await feed.finish();
+  await assertComplete(cluster, feed.given);
+  await cluster.createTopic("another");
+});
+
+processes.test("after kill -9 of everything at once all that was acknowledged is there", async (harness) => {
+  const cluster = await started(harness);
+  await cluster.done(["produce", "t"], asText(numberedLines(0, 3_000)));
+  await Promise.all(cluster.servers.map(({ process }) => process.kill()));
+  for (const server of cluster.servers) cluster.restart(server);
+  await cluster.ready();
+  await cluster.allOk();
+  await assertComplete(cluster, 3_000);
+  await cluster.done(["produce", "t"], "line 3000\n");
+  await assertComplete(cluster, 3_001);
+});
+
+processes.test("clients wait for brokers that are all away, say so, and go on when they return", async (harness) => {
+  const cluster = await started(harness);
+  const feed = new Feed(cluster, "t");
+  const reader = cluster.start("consume", "t", "--follow", "--from", "latest");
+  await feed.progress(100);
+  await reader.line("stdout", /./);
+  const from = reader.lines("stderr").length;
+  await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
+  const { place } = await reader.line("stderr", /^waiting: no broker of t\/0 answers/);
+  assertEquals(place, from);
+  const read = reader.lines("stdout").length;
+  for (const broker of cluster.brokers) cluster.restart(broker);
+  await feed.progress(100);
+  await reader.line("stdout", /./, { from: read });
+  await feed.finish();
+  await assertComplete(cluster, feed.given);
 });
 
 interface Logged {
@@ -98,42 +89,38 @@ function logged({ process }: Server, message: string): Logged[] {
     .map(([, time, term]) => ({ atMs: Date.parse(time), term: Number(term) }));
 }
 
-Deno.test("a broker that is stopped in an orderly way hands over before it ends", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await started(harness);
-    const feed = new Feed(cluster, "t");
-    await feed.progress(100);
-    await cluster.leadersSettled();
-    const leader = await cluster.leader("t");
-    assertEquals(await leader.process.terminate(), 0);
-    const endMs = Date.now();
-    const { term } = logged(leader, "became leader").at(-1)!;
-    const isNext = (line: Logged) => line.term > term;
-    await feed.progress(100);
-    const next = await eventually("the next leader", () => {
-      return cluster.brokers.flatMap((broker) => logged(broker, "became leader")).find(isNext);
-    });
-    // It ends when the next one asks for votes, whose counting may take longer than that end.
-    const gaveWay = logged(leader, "is no longer leader").some(isNext);
-    assert(gaveWay || next.atMs <= endMs, `the next leader came ${next.atMs - endMs} ms later`);
-    cluster.restart(leader);
-    await feed.finish();
-    await assertComplete(cluster, feed.given);
+processes.test("a broker that is stopped in an orderly way hands over before it ends", async (harness) => {
+  const cluster = await started(harness);
+  const feed = new Feed(cluster, "t");
+  await feed.progress(100);
+  await cluster.leadersSettled();
+  const leader = await cluster.leader("t");
+  assertEquals(await leader.process.terminate(), 0);
+  const endMs = Date.now();
+  const { term } = logged(leader, "became leader").at(-1)!;
+  const isNext = (line: Logged) => line.term > term;
+  await feed.progress(100);
+  const next = await eventually("the next leader", () => {
+    return cluster.brokers.flatMap((broker) => logged(broker, "became leader")).find(isNext);
   });
+  // It ends when the next one asks for votes, whose counting may take longer than that end.
+  const gaveWay = logged(leader, "is no longer leader").some(isNext);
+  assert(gaveWay || next.atMs <= endMs, `the next leader came ${next.atMs - endMs} ms later`);
+  cluster.restart(leader);
+  await feed.finish();
+  await assertComplete(cluster, feed.given);
 });
 
-Deno.test("a broker that missed messages has them all when it leads", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await started(harness);
-    const late = cluster.brokers.find((broker) => broker !== undefined)!;
-    await late.process.kill();
-    await cluster.done(["produce", "t"], numberedLines(0, 2_000).map((l) => `${l}\n`).join(""));
-    cluster.restart(late);
-    await cluster.ready();
-    // One of the other two dies: the majority for the next message includes the one that was away.
-    const others = cluster.brokers.filter((broker) => broker !== late);
-    await others[0].process.kill();
-    await cluster.done(["produce", "t"], "line 2000\n");
-    await assertComplete(cluster, 2_001);
-  });
+processes.test("a broker that missed messages has them all when it leads", async (harness) => {
+  const cluster = await started(harness);
+  const late = cluster.brokers.find((broker) => broker !== undefined)!;
+  await late.process.kill();
+  await cluster.done(["produce", "t"], asText(numberedLines(0, 2_000)));
+  cluster.restart(late);
+  await cluster.ready();
+  // One of the other two dies: the majority for the next message includes the one that was away.
+  const others = cluster.brokers.filter((broker) => broker !== late);
+  await others[0].process.kill();
+  await cluster.done(["produce", "t"], "line 2000\n");
+  await assertComplete(cluster, 2_001);
 });

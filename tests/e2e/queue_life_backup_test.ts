@@ -3,10 +3,8 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { existsSync } from "@std/fs";
-import { eventually, type Harness, withHarness } from "./harness.ts";
-import { numberedLines, QueueCluster } from "./queue_cluster.ts";
-
-const text = (lines: readonly string[]) => lines.map((line) => `${line}\n`).join("");
+import { assertFails, eventually, type Harness, processes } from "./harness.ts";
+import { asText, numberedLines, QueueCluster } from "./queue_cluster.ts";
 
 /** Everything a topic holds: offsets, keys, times, headers and values. */
 async function everything(cluster: QueueCluster, topic: string): Promise<string[]> {
@@ -26,146 +24,134 @@ async function started(
   brokerFlags: readonly string[] = [],
   managerFlags: readonly string[] = [],
 ) {
-  const cluster = new QueueCluster(harness, { managers: 1, brokerFlags, managerFlags });
-  await cluster.ready();
+  const cluster = await QueueCluster.started(harness, { managers: 1, brokerFlags, managerFlags });
   return cluster;
 }
 
-Deno.test("topics, messages and offsets are the same in a cluster restored from a backup", async () => {
-  await withHarness(async (harness) => {
-    const source = await started(harness);
-    const flags = ["--partitions", "2", "--retention-time", "7d", "--retention-bytes", "1GiB"];
-    await source.done(["topic", "create", "orders", ...flags]);
-    await source.done(["topic", "create", "empty"]);
-    const lines = numberedLines(0, 5_000).map((line, at) => `key${at % 7}:${line}`);
-    const produce = ["produce", "orders", "--key-separator", ":", "--compression", "gzip"];
-    await source.done(produce, text(lines) + "no newline at the end");
-    const consume = ["consume", "orders", "--group", "billing", "--max", "1000"];
-    assertEquals((await source.done(consume)).split("\n").length, 1_001);
-    await source.done(["topic", "create", "deleted"]);
-    await source.done(["consume", "deleted", "--group", "gone"]);
-    await source.done(["topic", "delete", "deleted"]);
-    const file = join(harness.temporaryDirectory(), "all.backup");
-    const printed = await source.done(["cluster", "backup", file, "--with-data"]);
-    assertEquals(printed, "2 topics and 5,001 messages backed up\n");
+processes.test("topics, messages and offsets are the same in a cluster restored from a backup", async (harness) => {
+  const source = await started(harness);
+  const flags = ["--partitions", "2", "--retention-time", "7d", "--retention-bytes", "1GiB"];
+  await source.done(["topic", "create", "orders", ...flags]);
+  await source.done(["topic", "create", "empty"]);
+  const lines = numberedLines(0, 5_000).map((line, at) => `key${at % 7}:${line}`);
+  const produce = ["produce", "orders", "--key-separator", ":", "--compression", "gzip"];
+  await source.done(produce, asText(lines) + "no newline at the end");
+  const consume = ["consume", "orders", "--group", "billing", "--max", "1000"];
+  assertEquals((await source.done(consume)).split("\n").length, 1_001);
+  await source.done(["topic", "create", "deleted"]);
+  await source.done(["consume", "deleted", "--group", "gone"]);
+  await source.done(["topic", "delete", "deleted"]);
+  const file = join(harness.temporaryDirectory(), "all.backup");
+  const printed = await source.done(["cluster", "backup", file, "--with-data"]);
+  assertEquals(printed, "2 topics and 5,001 messages backed up\n");
 
-    const copy = await started(harness);
-    const restored = await copy.done(["cluster", "restore", file, "--json"]);
-    assertEquals(JSON.parse(restored), { file, topics: 2, messages: 5_001 });
-    assertEquals(await everything(copy, "orders"), await everything(source, "orders"));
-    assertEquals(await copy.done(["consume", "empty"]), "");
-    assertEquals(await settings(copy, "orders"), await settings(source, "orders"));
-    const lag = async (cluster: QueueCluster) => {
-      const printed = await cluster.done(["group", "describe", "billing", "--json"]);
-      return JSON.parse(printed).partitions.map((one: { lag: number }) => one.lag);
-    };
-    const [left, right] = await lag(copy);
-    assertEquals([left, right], await lag(source));
-    assertEquals(left + right, 4_001);
-    const again = await copy.run(["cluster", "restore", file]);
-    assertEquals(again.code, 1);
-    assertStringIncludes(again.stderr, "topic_exists");
-  });
+  const copy = await started(harness);
+  const restored = await copy.done(["cluster", "restore", file, "--json"]);
+  assertEquals(JSON.parse(restored), { file, topics: 2, messages: 5_001 });
+  assertEquals(await everything(copy, "orders"), await everything(source, "orders"));
+  assertEquals(await copy.done(["consume", "empty"]), "");
+  assertEquals(await settings(copy, "orders"), await settings(source, "orders"));
+  const lag = async (cluster: QueueCluster) => {
+    const printed = await cluster.done(["group", "describe", "billing", "--json"]);
+    return JSON.parse(printed).partitions.map((one: { lag: number }) => one.lag);
+  };
+  const [left, right] = await lag(copy);
+  assertEquals([left, right], await lag(source));
+  assertEquals(left + right, 4_001);
+  assertFails(await copy.run(["cluster", "restore", file]), 1, "topic_exists");
 });
 
-Deno.test("a log that no longer began at 0 has its offsets after a restore", async () => {
-  await withHarness(async (harness) => {
-    const source = await started(harness, ["--segment-bytes", "64KiB"]);
-    await source.done(["topic", "create", "t", "--retention-bytes", "64KiB"]);
-    for (let at = 0; at < 6; at += 1) {
-      await source.done(["produce", "t"], text(numberedLines(at * 2_000, 2_000)));
-    }
-    const first = async (cluster: QueueCluster) => (await cluster.status()).partitions[0];
-    await eventually("retention to drop the first messages", async () => {
-      await source.done(["produce", "t"], text(numberedLines(0, 2_000)));
-      return (await first(source)).startOffset > 0 || null;
-    });
-    // Nothing is dropped any more, once the leader has heard of this.
-    await source.done(["topic", "alter", "t", "--retention-bytes", "1GiB"]);
-    const { file, expected } = await eventually("a backup of a log that stays", async () => {
-      const file = join(harness.temporaryDirectory(), "t.backup");
-      const expected = await everything(source, "t");
-      await source.done(["cluster", "backup", file, "--with-data"]);
-      return (await everything(source, "t")).length === expected.length ? { file, expected } : null;
-    });
-    const copy = await started(harness);
-    await copy.done(["cluster", "restore", file]);
-    assertEquals(await everything(copy, "t"), expected);
+processes.test("a log that no longer began at 0 has its offsets after a restore", async (harness) => {
+  const source = await started(harness, ["--segment-bytes", "64KiB"]);
+  await source.done(["topic", "create", "t", "--retention-bytes", "64KiB"]);
+  for (let at = 0; at < 6; at += 1) {
+    await source.done(["produce", "t"], asText(numberedLines(at * 2_000, 2_000)));
+  }
+  const first = async (cluster: QueueCluster) => (await cluster.status()).partitions[0];
+  await eventually("retention to drop the first messages", async () => {
+    await source.done(["produce", "t"], asText(numberedLines(0, 2_000)));
+    return (await first(source)).startOffset > 0;
   });
-});
-
-Deno.test("without data only topics are restored, and a damaged backup is refused whole", async () => {
-  await withHarness(async (harness) => {
-    const cluster = await started(harness);
-    await cluster.createTopic("t", 3);
-    await cluster.done(["produce", "t"], text(numberedLines(0, 10)));
-    const file = join(harness.temporaryDirectory(), "topics.backup");
-    assertEquals(
-      await cluster.done(["cluster", "backup", file]),
-      "1 topic and 0 messages backed up\n",
-    );
-    await cluster.done(["topic", "delete", "t"]);
-    const bytes = Deno.readFileSync(file);
-    const damaged = bytes.slice();
-    damaged[30] ^= 1;
-    const faults: [Uint8Array, string][] = [
-      [bytes.subarray(0, bytes.length - 1), "its end is missing"],
-      [damaged, "fails its checksum"],
-      [new TextEncoder().encode("something else"), "it is no backup"],
-    ];
-    for (const [content, reason] of faults) {
-      Deno.writeFileSync(`${file}.bad`, content);
-      const { code, stderr } = await cluster.run(["cluster", "restore", `${file}.bad`]);
-      assertEquals(code, 1);
-      assertStringIncludes(stderr, reason);
-    }
-    assertEquals(await cluster.done(["topic", "list"]), "");
-    await cluster.done(["cluster", "restore", file]);
-    await cluster.allOk();
-    const { partitions } = await cluster.status();
-    assertEquals(partitions.filter(({ topic }) => topic === "t").length, 3);
-    assertEquals(await cluster.done(["consume", "t"]), "");
-    const nowhere = await cluster.run(["cluster", "backup", "/no/such/place"]);
-    assertEquals([nowhere.code, existsSync("/no/such/place")], [1, false]);
-  });
-});
-
-Deno.test("settings of topics and work groups come back; a cluster of a lower level refuses all of it", async () => {
-  await withHarness(async (harness) => {
-    const source = await started(harness);
-    await source.done(["topic", "create", "jobs", "--auto-create", "off"]);
-    await source.done(["produce", "jobs"], text(["a", "fails", "c"]));
-    const work = (cluster: QueueCluster, jobs: number, script: string) => {
-      const flags = ["--bootstrap", cluster.bootstrap, "--group", "mail", "--max", String(jobs)];
-      return harness.run(["work", "jobs", ...flags, "--retries", "0", "--", "sh", "-c", script]);
-    };
-    assertEquals((await work(source, 3, 'read -r job; test "$job" != fails')).code, 0);
-    await source.done(["produce", "jobs"], text(["later"]));
-    const file = join(harness.temporaryDirectory(), "work.backup");
+  // Nothing is dropped any more, once the leader has heard of this.
+  await source.done(["topic", "alter", "t", "--retention-bytes", "1GiB"]);
+  const { file, expected } = await eventually("a backup of a log that stays", async () => {
+    const file = join(harness.temporaryDirectory(), "t.backup");
+    const expected = await everything(source, "t");
     await source.done(["cluster", "backup", file, "--with-data"]);
-
-    const copy = await started(harness);
-    await copy.done(["cluster", "restore", file]);
-    assertEquals(await settings(copy, "jobs"), await settings(source, "jobs"));
-    const described = async (cluster: QueueCluster) => {
-      const { settings, lanes } = JSON.parse(
-        await cluster.done(["group", "describe", "mail", "--json"]),
-      );
-      return { settings, lanes };
-    };
-    await eventually("both homes to know the end of the topic", async () => {
-      const [restored, original] = [await described(copy), await described(source)];
-      const [lane] = restored.lanes;
-      assertEquals([lane.finished, lane.dead, lane.open], [2, 1, 1]);
-      assertEquals(restored, original);
-      return true;
-    });
-    assertStringIncludes((await work(copy, 1, "cat")).stdout, "later");
-
-    const low = await started(harness, ["--max-level", "1"], ["--max-level", "1"]);
-    const refused = await low.run(["cluster", "restore", file]);
-    assertEquals(refused.code, 1);
-    assertStringIncludes(refused.stderr, "the cluster is of level 1, which does not have that yet");
-    assertEquals(await low.done(["topic", "list"]), "");
+    return (await everything(source, "t")).length === expected.length ? { file, expected } : null;
   });
+  const copy = await started(harness);
+  await copy.done(["cluster", "restore", file]);
+  assertEquals(await everything(copy, "t"), expected);
+});
+
+processes.test("without data only topics are restored, and a damaged backup is refused whole", async (harness) => {
+  const cluster = await started(harness);
+  await cluster.createTopic("t", 3);
+  await cluster.done(["produce", "t"], asText(numberedLines(0, 10)));
+  const file = join(harness.temporaryDirectory(), "topics.backup");
+  assertEquals(
+    await cluster.done(["cluster", "backup", file]),
+    "1 topic and 0 messages backed up\n",
+  );
+  await cluster.done(["topic", "delete", "t"]);
+  const bytes = Deno.readFileSync(file);
+  const damaged = bytes.slice();
+  damaged[30] ^= 1;
+  const faults: [Uint8Array, string][] = [
+    [bytes.subarray(0, bytes.length - 1), "its end is missing"],
+    [damaged, "fails its checksum"],
+    [new TextEncoder().encode("something else"), "it is no backup"],
+  ];
+  for (const [content, reason] of faults) {
+    Deno.writeFileSync(`${file}.bad`, content);
+    const { code, stderr } = await cluster.run(["cluster", "restore", `${file}.bad`]);
+    assertEquals(code, 1);
+    assertStringIncludes(stderr, reason);
+  }
+  assertEquals(await cluster.done(["topic", "list"]), "");
+  await cluster.done(["cluster", "restore", file]);
+  await cluster.allOk();
+  const { partitions } = await cluster.status();
+  assertEquals(partitions.filter(({ topic }) => topic === "t").length, 3);
+  assertEquals(await cluster.done(["consume", "t"]), "");
+  const nowhere = await cluster.run(["cluster", "backup", "/no/such/place"]);
+  assertEquals([nowhere.code, existsSync("/no/such/place")], [1, false]);
+});
+
+processes.test("settings of topics and work groups come back; a cluster of a lower level refuses all of it", async (harness) => {
+  const source = await started(harness);
+  await source.done(["topic", "create", "jobs", "--auto-create", "off"]);
+  await source.done(["produce", "jobs"], asText(["a", "fails", "c"]));
+  const work = (cluster: QueueCluster, jobs: number, script: string) => {
+    const flags = ["--bootstrap", cluster.bootstrap, "--group", "mail", "--max", String(jobs)];
+    return harness.run(["work", "jobs", ...flags, "--retries", "0", "--", "sh", "-c", script]);
+  };
+  assertEquals((await work(source, 3, 'read -r job; test "$job" != fails')).code, 0);
+  await source.done(["produce", "jobs"], asText(["later"]));
+  const file = join(harness.temporaryDirectory(), "work.backup");
+  await source.done(["cluster", "backup", file, "--with-data"]);
+
+  const copy = await started(harness);
+  await copy.done(["cluster", "restore", file]);
+  assertEquals(await settings(copy, "jobs"), await settings(source, "jobs"));
+  const described = async (cluster: QueueCluster) => {
+    const { settings, lanes } = JSON.parse(
+      await cluster.done(["group", "describe", "mail", "--json"]),
+    );
+    return { settings, lanes };
+  };
+  await eventually("both homes to know the end of the topic", async () => {
+    const [restored, original] = [await described(copy), await described(source)];
+    const [lane] = restored.lanes;
+    assertEquals([lane.finished, lane.dead, lane.open], [2, 1, 1]);
+    assertEquals(restored, original);
+    return true;
+  });
+  assertStringIncludes((await work(copy, 1, "cat")).stdout, "later");
+
+  const low = await started(harness, ["--max-level", "1"], ["--max-level", "1"]);
+  const refused = await low.run(["cluster", "restore", file]);
+  assertFails(refused, 1, "the cluster is of level 1, which does not have that yet");
+  assertEquals(await low.done(["topic", "list"]), "");
 });

@@ -1,33 +1,30 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, withHarness } from "./harness.ts";
-import { numberedLines, QueueCluster } from "./queue_cluster.ts";
+import { eventually, processes } from "./harness.ts";
+import { asText, numberedLines, QueueCluster } from "./queue_cluster.ts";
 
-Deno.test("receipts prove after a kill of all brokers that nothing acknowledged was lost", async () => {
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness);
-    await cluster.ready();
-    await cluster.createTopic("t", 3);
-    const file = join(harness.temporaryDirectory(), "sent.jsonl");
-    const lines = numberedLines(0, 5_000).map((line) => `${line}\n`).join("");
-    await cluster.done(["produce", "t", "--receipts", file], lines);
-    await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
-    for (const broker of cluster.brokers) cluster.restart(broker);
-    await cluster.ready();
-    const verified = await eventually("the partitions to have leaders", async () => {
-      const finished = await cluster.run(["verify", "--receipts", file]);
-      return finished.code === 3 ? null : finished;
-    });
-    assertEquals([verified.code, verified.stdout], [0, "0 of 5,000 lost, 0 changed\n"]);
-
-    const [first, second, ...rest] = Deno.readTextFileSync(file).trimEnd().split("\n")
-      .map((line) => JSON.parse(line));
-    const forged = [{ ...first, offset: 9_999 }, { ...second, digest: "0".repeat(32) }, ...rest];
-    // As an editor of Windows saves it.
-    const text = forged.map((line) => `${JSON.stringify(line)}\r\n`).join("");
-    Deno.writeTextFileSync(file, `\ufeff${text}\r\n`);
-    const { code, stdout } = await cluster.run(["verify", "--json", "--receipts", file]);
-    const { lost, changed, named } = JSON.parse(stdout);
-    assertEquals([code, lost, changed, named.length], [1, 1, 1, 2]);
+processes.test("receipts prove after a kill of all brokers that nothing acknowledged was lost", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  await cluster.createTopic("t", 3);
+  const file = join(harness.temporaryDirectory(), "sent.jsonl");
+  const lines = asText(numberedLines(0, 5_000));
+  await cluster.done(["produce", "t", "--receipts", file], lines);
+  await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
+  for (const broker of cluster.brokers) cluster.restart(broker);
+  await cluster.ready();
+  const verified = await eventually("the partitions to have leaders", async () => {
+    const finished = await cluster.run(["verify", "--receipts", file]);
+    return finished.code === 3 ? null : finished;
   });
+  assertEquals([verified.code, verified.stdout], [0, "0 of 5,000 lost, 0 changed\n"]);
+
+  const [first, second, ...rest] = Deno.readTextFileSync(file).trimEnd().split("\n")
+    .map((line) => JSON.parse(line));
+  const forged = [{ ...first, offset: 9_999 }, { ...second, digest: "0".repeat(32) }, ...rest];
+  // As an editor of Windows saves it.
+  const text = forged.map((line) => `${JSON.stringify(line)}\r\n`).join("");
+  Deno.writeTextFileSync(file, `\ufeff${text}\r\n`);
+  const { code, stdout } = await cluster.run(["verify", "--json", "--receipts", file]);
+  const { lost, changed, named } = JSON.parse(stdout);
+  assertEquals([code, lost, changed, named.length], [1, 1, 1, 2]);
 });

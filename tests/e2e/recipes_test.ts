@@ -48,7 +48,7 @@ test("workers and the cron job take each job once", async ({ harness, cluster })
   await run(setup);
   const jobs = Array.from({ length: 10 }, (_, at) => `job ${at + 1}`).sort();
   const workers = [start(worker), start(worker)];
-  await eventually("all jobs to be done", () => linesOf("finished").length >= 10 || null);
+  await eventually("all jobs to be done", () => linesOf("finished").length >= 10);
   for (const { pid } of workers) await run(`kill -TERM -- -${pid}`);
   for (const worker of workers) await worker.status();
   assertEquals(linesOf("finished").sort(), jobs);

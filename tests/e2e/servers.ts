@@ -34,7 +34,7 @@ export class Servers {
       const voting = managers.filter(({ role }) => role !== "learner").length;
       const done = managers.length === servers && voting === voters && brokers.length >= servers &&
         partitions.every((one) => one.replicas.length === servers && one.voters.length === voters);
-      return done || null;
+      return done;
     });
   }
 }

@@ -2,7 +2,7 @@
 
 import { assert } from "@std/assert";
 import { assertComplete, Feed } from "./feed.ts";
-import { eventually, nowMs, sleep, withHarness } from "./harness.ts";
+import { eventually, nowMs, processes, sleep } from "./harness.ts";
 import { QueueCluster, type Server } from "./queue_cluster.ts";
 
 const ON_MS = 40;
@@ -33,35 +33,32 @@ function elections(cluster: QueueCluster): number {
     .filter((line) => line.includes("became leader")).length;
 }
 
-Deno.test("servers that run 40 ms of each 400 ms keep their leaders, and nothing is lost", async () => {
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness);
-    await cluster.ready();
-    await cluster.createTopic("t");
-    await cluster.createTopic("quiet", PARTITIONS);
-    await cluster.allOk();
-    await cluster.homesMade();
-    const feed = new Feed(cluster, "t");
-    await feed.progress(100);
-    // A busy machine may give a server nothing of its 40 ms. Servers that cannot bear starving lose
-    // their leaders in every round.
-    await eventually("a round in which the leaders stay", async () => {
-      // First leaders, and those that hand over to the preferred brokers, do not count.
-      await cluster.leadersSettled();
-      const before = elections(cluster);
-      const acknowledged = feed.acknowledged;
-      const untilMs = nowMs() + STARVED_MS;
-      const longer = (await Promise.all(cluster.servers.map((server) => starve(server, untilMs))))
-        .reduce((sum, stops) => sum + stops, 0);
-      const elected = elections(cluster) - before;
-      const served = feed.acknowledged - acknowledged;
-      // The machine may also stop a server without this test, and each stop may cost it all it leads.
-      const excused = 3 + PARTITIONS * longer;
-      assert(elected <= excused, `${elected} leaders were elected after ${longer} longer stops`);
-      assert(served > 20, `${served} messages were acknowledged meanwhile`);
-      return true;
-    });
-    await feed.finish();
-    await assertComplete(cluster, feed.given);
+processes.test("servers that run 40 ms of each 400 ms keep their leaders, and nothing is lost", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  await cluster.createTopic("t");
+  await cluster.createTopic("quiet", PARTITIONS);
+  await cluster.allOk();
+  await cluster.homesMade();
+  const feed = new Feed(cluster, "t");
+  await feed.progress(100);
+  // A busy machine may give a server nothing of its 40 ms. Servers that cannot bear starving lose
+  // their leaders in every round.
+  await eventually("a round in which the leaders stay", async () => {
+    // First leaders, and those that hand over to the preferred brokers, do not count.
+    await cluster.leadersSettled();
+    const before = elections(cluster);
+    const acknowledged = feed.acknowledged;
+    const untilMs = nowMs() + STARVED_MS;
+    const longer = (await Promise.all(cluster.servers.map((server) => starve(server, untilMs))))
+      .reduce((sum, stops) => sum + stops, 0);
+    const elected = elections(cluster) - before;
+    const served = feed.acknowledged - acknowledged;
+    // The machine may also stop a server without this test, and each stop may cost it all it leads.
+    const excused = 3 + PARTITIONS * longer;
+    assert(elected <= excused, `${elected} leaders were elected after ${longer} longer stops`);
+    assert(served > 20, `${served} messages were acknowledged meanwhile`);
+    return true;
   });
+  await feed.finish();
+  await assertComplete(cluster, feed.given);
 });

@@ -1,5 +1,14 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { eventually, type Harness, portBlock, type Running, withHarness } from "./harness.ts";
+import {
+  assertFails,
+  eventually,
+  type Harness,
+  portBlock,
+  processes,
+  type Running,
+  skippedIf,
+  withHarness,
+} from "./harness.ts";
 
 interface Process {
   readonly role: string;
@@ -31,35 +40,33 @@ function isAlive(pid: number): boolean {
   }
 }
 
-Deno.test("up brings a cluster, stops it cleanly, and finds everything again", async () => {
-  await withHarness(async (harness) => {
-    const data = harness.temporaryDirectory();
-    const base = portBlock();
-    const first = await up(harness, data, base);
-    assertEquals(first.processes.map(({ id }) => id), ["m1", "m2", "m3", "b1", "b2", "b3"]);
-    assertEquals(first.processes[0].address, `127.0.0.1:${base + 1}`);
-    assertEquals(first.processes[0].http, `127.0.0.1:${base + 201}`);
-    assertEquals(first.processes[3].http, undefined);
-    assertEquals(first.processes[3].address, `127.0.0.1:${base + 101}`);
-    const run = (args: string[], input = "") =>
-      harness.run([...args, "--bootstrap", first.bootstrap], input);
-    assertEquals((await run(["topic", "create", "t"])).code, 0);
-    assertEquals((await run(["produce", "t"], "kept\n")).code, 0);
-    assertEquals(await first.running.terminate(), 0);
-    for (const { pid } of first.processes) assert(!isAlive(pid), `${pid} has ended`);
-    // Every server is at a new address now, and the metadata hold the old ones.
-    const second = await up(harness, data, base + 10);
-    const moved = ["--bootstrap", second.bootstrap];
-    const addresses = second.processes.map(({ address }) => address);
-    await eventually("every server to be known and heard at its new address", async () => {
-      const { code, stdout } = await harness.run(["cluster", "status", "--json", ...moved]);
-      const { managers, brokers } = JSON.parse(stdout);
-      const known = [...managers, ...brokers].map(({ address }) => address);
-      return code === 0 && known.join() === addresses.join() || null;
-    });
-    assertEquals((await harness.run(["consume", "t", ...moved])).stdout, "kept\n");
-    assertEquals(await second.running.terminate(), 0);
+processes.test("up brings a cluster, stops it cleanly, and finds everything again", async (harness) => {
+  const data = harness.temporaryDirectory();
+  const base = portBlock();
+  const first = await up(harness, data, base);
+  assertEquals(first.processes.map(({ id }) => id), ["m1", "m2", "m3", "b1", "b2", "b3"]);
+  assertEquals(first.processes[0].address, `127.0.0.1:${base + 1}`);
+  assertEquals(first.processes[0].http, `127.0.0.1:${base + 201}`);
+  assertEquals(first.processes[3].http, undefined);
+  assertEquals(first.processes[3].address, `127.0.0.1:${base + 101}`);
+  const run = (args: string[], input = "") =>
+    harness.run([...args, "--bootstrap", first.bootstrap], input);
+  assertEquals((await run(["topic", "create", "t"])).code, 0);
+  assertEquals((await run(["produce", "t"], "kept\n")).code, 0);
+  assertEquals(await first.running.terminate(), 0);
+  for (const { pid } of first.processes) assert(!isAlive(pid), `${pid} has ended`);
+  // Every server is at a new address now, and the metadata hold the old ones.
+  const second = await up(harness, data, base + 10);
+  const moved = ["--bootstrap", second.bootstrap];
+  const addresses = second.processes.map(({ address }) => address);
+  await eventually("every server to be known and heard at its new address", async () => {
+    const { code, stdout } = await harness.run(["cluster", "status", "--json", ...moved]);
+    const { managers, brokers } = JSON.parse(stdout);
+    const known = [...managers, ...brokers].map(({ address }) => address);
+    return code === 0 && known.join() === addresses.join();
   });
+  assertEquals((await harness.run(["consume", "t", ...moved])).stdout, "kept\n");
+  assertEquals(await second.running.terminate(), 0);
 });
 
 Deno.test("up prints how to start a server that died, or starts it itself", async () => {
@@ -70,7 +77,7 @@ Deno.test("up prints how to start a server that died, or starts it itself", asyn
     const { running, processes, bootstrap } = await up(harness, data, base, "--time-to-dead", "5m");
     const broker = processes.find(({ id }) => id === "b2")!;
     const status = () => harness.run(["cluster", "status", "--bootstrap", bootstrap]);
-    await eventually("all to be well", async () => (await status()).code === 0 || null);
+    await eventually("all to be well", async () => (await status()).code === 0);
     Deno.kill(broker.pid, "SIGKILL");
     const suspected = await eventually("b2 to be late", async () => {
       const { code, stdout } = await status();
@@ -99,65 +106,59 @@ Deno.test("up prints how to start a server that died, or starts it itself", asyn
     await eventually("b2 to be alive again", async () => {
       const args = ["cluster", "status", "--json", "--bootstrap", bootstrap];
       const { brokers } = JSON.parse((await harness.run(args)).stdout);
-      return brokers.find((one: { id: string }) => one.id === "b2")?.alive || null;
+      return brokers.find((one: { id: string }) => one.id === "b2")?.alive;
     });
     running.signal("SIGINT");
     assertEquals(await running.status(), 0);
   });
 });
 
-Deno.test("up prints a table and the word ready; a second one on its ports names server and address", async () => {
-  await withHarness(async (harness) => {
-    const data = harness.temporaryDirectory();
-    const base = ["--base-port", String(portBlock())];
-    const running = harness.start("up", "--data", data, ...base);
-    await running.line("stdout", /^ready$/, { patienceMs: 60_000 });
-    const table = running.lines("stdout");
-    assert(/^ROLE +ID +ADDRESS +HTTP +PID$/.test(table[0]), table[0]);
-    assertEquals(table.filter((line) => line.startsWith("broker")).length, 3);
-    const second = await harness.run(["up", "--data", harness.temporaryDirectory(), ...base]);
-    // On a busy machine `up` first prints which servers it waits for.
-    const complaint = new RegExp(
-      "^data and logs: .*\n(?:waiting: .*\n)?" +
-        "trilog: Cannot start [mb][123]: cannot listen on 127\\.0\\.0\\.1:\\d+: " +
-        "the address is in use; --base-port takes other ports \\(address_in_use\\)\n$",
-    );
-    assert(complaint.test(second.stderr), second.stderr);
-    assertEquals([second.code, second.stdout], [1, ""]);
-    assertEquals(await running.terminate(), 0);
-  });
+processes.test("up prints a table and the word ready; a second one on its ports names server and address", async (harness) => {
+  const data = harness.temporaryDirectory();
+  const base = ["--base-port", String(portBlock())];
+  const running = harness.start("up", "--data", data, ...base);
+  await running.line("stdout", /^ready$/, { patienceMs: 60_000 });
+  const table = running.lines("stdout");
+  assert(/^ROLE +ID +ADDRESS +HTTP +PID$/.test(table[0]), table[0]);
+  assertEquals(table.filter((line) => line.startsWith("broker")).length, 3);
+  const second = await harness.run(["up", "--data", harness.temporaryDirectory(), ...base]);
+  // On a busy machine `up` first prints which servers it waits for.
+  const complaint = new RegExp(
+    "^data and logs: .*\n(?:waiting: .*\n)?" +
+      "trilog: Cannot start [mb][123]: cannot listen on 127\\.0\\.0\\.1:\\d+: " +
+      "the address is in use; --base-port takes other ports \\(address_in_use\\)\n$",
+  );
+  assert(complaint.test(second.stderr), second.stderr);
+  assertEquals([second.code, second.stdout], [1, ""]);
+  assertEquals(await running.terminate(), 0);
 });
 
-Deno.test("after kill -9 of up the next one names its servers, and adds the managers it has more", async () => {
-  await withHarness(async (harness) => {
-    const data = harness.temporaryDirectory();
-    const base = portBlock();
-    const first = await up(harness, data, base);
-    const again = ["up", "--data", data, "--base-port", String(base)];
-    const beside = await harness.run(again);
-    assertEquals(beside.code, 1);
-    assertStringIncludes(beside.stderr, `process ${first.running.pid} has locked it`);
-    await first.running.kill();
-    const refused = await harness.run(again);
-    assertEquals(refused.code, 1);
-    for (const { id, pid } of first.processes) {
-      assertStringIncludes(refused.stderr, `${id} (process ${pid})`);
-    }
-    const pids = /this ends them: kill ([\d ]+) \(/.exec(refused.stderr)![1].split(" ").map(Number);
-    assertEquals(pids.sort(), first.processes.map(({ pid }) => pid).sort());
-    for (const pid of pids) Deno.kill(pid, "SIGTERM");
-    await eventually("its servers to end", () => pids.some(isAlive) ? null : true);
-    const { running, bootstrap } = await up(harness, data, base, "--managers", "4");
-    const { stdout } = await harness.run(["cluster", "status", "--json", "--bootstrap", bootstrap]);
-    const ids = JSON.parse(stdout).managers.map(({ id }: { id: string }) => id);
-    assertEquals(ids, ["m1", "m2", "m3", "m4"]);
-    const removal = ["cluster", "remove-manager", "m4", "--bootstrap", bootstrap];
-    assertEquals((await harness.run(removal)).code, 0);
-    assertEquals(await running.terminate(), 0);
-    // A manager that was removed stays so.
-    const last = await up(harness, data, base, "--managers", "4");
-    assertEquals(await last.running.terminate(), 0);
-  });
+processes.test("after kill -9 of up the next one names its servers, and adds the managers it has more", async (harness) => {
+  const data = harness.temporaryDirectory();
+  const base = portBlock();
+  const first = await up(harness, data, base);
+  const again = ["up", "--data", data, "--base-port", String(base)];
+  assertFails(await harness.run(again), 1, `process ${first.running.pid} has locked it`);
+  await first.running.kill();
+  const refused = await harness.run(again);
+  assertEquals(refused.code, 1);
+  for (const { id, pid } of first.processes) {
+    assertStringIncludes(refused.stderr, `${id} (process ${pid})`);
+  }
+  const pids = /this ends them: kill ([\d ]+) \(/.exec(refused.stderr)![1].split(" ").map(Number);
+  assertEquals(pids.sort(), first.processes.map(({ pid }) => pid).sort());
+  for (const pid of pids) Deno.kill(pid, "SIGTERM");
+  await eventually("its servers to end", () => pids.some(isAlive) ? null : true);
+  const { running, bootstrap } = await up(harness, data, base, "--managers", "4");
+  const { stdout } = await harness.run(["cluster", "status", "--json", "--bootstrap", bootstrap]);
+  const ids = JSON.parse(stdout).managers.map(({ id }: { id: string }) => id);
+  assertEquals(ids, ["m1", "m2", "m3", "m4"]);
+  const removal = ["cluster", "remove-manager", "m4", "--bootstrap", bootstrap];
+  assertEquals((await harness.run(removal)).code, 0);
+  assertEquals(await running.terminate(), 0);
+  // A manager that was removed stays so.
+  const last = await up(harness, data, base, "--managers", "4");
+  assertEquals(await last.running.terminate(), 0);
 });
 
 /** Process whose command line holds `text`, or null. */
@@ -174,20 +175,17 @@ function processWith(text: string): number | null {
   return null;
 }
 
-Deno.test({
-  name: "up says which server it waits for while that one does not start",
-  ignore: Deno.build.os !== "linux",
-  fn: () =>
-    withHarness(async (harness) => {
-      const base = portBlock();
-      const flags = ["--data", harness.temporaryDirectory(), "--base-port", String(base)];
-      const running = harness.start("up", ...flags);
-      const b3 = `--id b3 --listen 127.0.0.1:${base + 103}`;
-      const pid = await eventually("b3's process", () => processWith(b3));
-      Deno.kill(pid, "SIGSTOP");
-      await running.line("stderr", /^waiting: (b3|.* and b3) not (listening|registered) yet$/);
-      Deno.kill(pid, "SIGCONT");
-      await running.line("stdout", /^ready$/, { patienceMs: 60_000 });
-      assertEquals(await running.terminate(), 0);
-    }),
+const onLinux = skippedIf(Deno.build.os !== "linux");
+
+onLinux.test("up says which server it waits for while that one does not start", async (harness) => {
+  const base = portBlock();
+  const flags = ["--data", harness.temporaryDirectory(), "--base-port", String(base)];
+  const running = harness.start("up", ...flags);
+  const b3 = `--id b3 --listen 127.0.0.1:${base + 103}`;
+  const pid = await eventually("b3's process", () => processWith(b3));
+  Deno.kill(pid, "SIGSTOP");
+  await running.line("stderr", /^waiting: (b3|.* and b3) not (listening|registered) yet$/);
+  Deno.kill(pid, "SIGCONT");
+  await running.line("stdout", /^ready$/, { patienceMs: 60_000 });
+  assertEquals(await running.terminate(), 0);
 });

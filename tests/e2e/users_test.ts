@@ -1,97 +1,94 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, withHarness } from "./harness.ts";
+import { eventually, processes } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
-Deno.test("users do what they may on every server, also over HTTP, until a right is revoked", async () => {
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness, { managers: 1, http: true });
-    await cluster.ready();
-    await cluster.createTopic("orders");
-    const directory = harness.temporaryDirectory();
-    const login = (user: string) => {
-      const file = join(directory, user);
-      Deno.writeTextFileSync(file, `password of ${user}\n`, { mode: 0o600 });
-      return ["--user", user, "--password-file", file];
-    };
-    const [root, shop] = [login("root"), login("shop")];
-    const refusal = async (args: readonly string[], input = "") => {
-      const { code, stderr } = await cluster.run(args, input);
-      assertEquals(code, 1, stderr);
-      return stderr;
-    };
-    const add = ["user", "add", "--new-password-file"];
-    const first = await refusal([...add, join(directory, "shop"), "shop"]);
-    assertStringIncludes(first, "the first user must administer the cluster");
-    await cluster.done([...add, join(directory, "root"), "root", "--admin"]);
-    await cluster.done(["user", "add", "shop", ...root], "password of shop\n");
-    await cluster.done(["grant", "shop", "produce", "ord*", ...root]);
-    const whoami = JSON.parse(await cluster.done(["whoami", "--json", ...shop]));
-    assertEquals([whoami.user, whoami.grants], ["shop", [{ right: "produce", topics: "ord*" }]]);
+processes.test("users do what they may on every server, also over HTTP, until a right is revoked", async (harness) => {
+  const cluster = await QueueCluster.started(harness, { managers: 1, http: true });
+  await cluster.createTopic("orders");
+  const directory = harness.temporaryDirectory();
+  const login = (user: string) => {
+    const file = join(directory, user);
+    Deno.writeTextFileSync(file, `password of ${user}\n`, { mode: 0o600 });
+    return ["--user", user, "--password-file", file];
+  };
+  const [root, shop] = [login("root"), login("shop")];
+  const refusal = async (args: readonly string[], input = "") => {
+    const { code, stderr } = await cluster.run(args, input);
+    assertEquals(code, 1, stderr);
+    return stderr;
+  };
+  const add = ["user", "add", "--new-password-file"];
+  const first = await refusal([...add, join(directory, "shop"), "shop"]);
+  assertStringIncludes(first, "the first user must administer the cluster");
+  await cluster.done([...add, join(directory, "root"), "root", "--admin"]);
+  await cluster.done(["user", "add", "shop", ...root], "password of shop\n");
+  await cluster.done(["grant", "shop", "produce", "ord*", ...root]);
+  const whoami = JSON.parse(await cluster.done(["whoami", "--json", ...shop]));
+  assertEquals([whoami.user, whoami.grants], ["shop", [{ right: "produce", topics: "ord*" }]]);
 
-    await eventually("the brokers to know the right", async () => {
-      return (await cluster.run(["produce", "orders", ...shop], "one\n")).code === 0 || null;
-    });
-    assertEquals(await cluster.done(["consume", "orders", ...root]), "one\n");
-    const lacks = "user shop has no right consume for orders";
-    assertStringIncludes(await refusal(["consume", "orders", ...shop]), lacks);
-    assertStringIncludes(await refusal(["topic", "delete", "orders", ...shop]), "no right admin");
+  await eventually("the brokers to know the right", async () => {
+    return (await cluster.run(["produce", "orders", ...shop], "one\n")).code === 0;
+  });
+  assertEquals(await cluster.done(["consume", "orders", ...root]), "one\n");
+  const lacks = "user shop has no right consume for orders";
+  assertStringIncludes(await refusal(["consume", "orders", ...shop]), lacks);
+  assertStringIncludes(await refusal(["topic", "delete", "orders", ...shop]), "no right admin");
 
-    const url = `http://${cluster.managers[0].http}/consumer/register?topic=orders`;
-    const ask = async (headers: Record<string, string>) => {
-      const response = await fetch(url, { method: "POST", headers });
-      await response.body?.cancel();
-      return response.status;
-    };
-    const basic = (user: string) => ({
-      authorization: `Basic ${btoa(`${user}:password of ${user}`)}`,
-    });
-    assertEquals([await ask({}), await ask(basic("shop")), await ask(basic("root"))], [
-      401,
-      403,
-      200,
+  const url = `http://${cluster.managers[0].http}/consumer/register?topic=orders`;
+  const ask = async (headers: Record<string, string>) => {
+    const response = await fetch(url, { method: "POST", headers });
+    await response.body?.cancel();
+    return response.status;
+  };
+  const basic = (user: string) => ({
+    authorization: `Basic ${btoa(`${user}:password of ${user}`)}`,
+  });
+  assertEquals([await ask({}), await ask(basic("shop")), await ask(basic("root"))], [
+    401,
+    403,
+    200,
+  ]);
+
+  // Users see the state of all groups, and the words of entries that they may read.
+  for (const [subject, words] of [["managers", "grant"], ["orders/0", "1 message"]]) {
+    const page = `http://${cluster.managers[0].http}/dashboard/raft?after=&subject=${subject}`;
+    for (const user of ["root", "shop"]) {
+      const { nodes: [{ entries }] } = await (await fetch(page, { headers: basic(user) })).json();
+      const shown = entries.some(({ text }: { readonly text: string }) => text.includes(words));
+      assertEquals([entries.length > 0, shown], [true, user === "root"], subject);
+    }
+  }
+
+  // What is done over HTTP is noted as the user's, with the address of the user's machine.
+  const topics = `http://${cluster.managers[0].http}/topics?name=web`;
+  for (const [user, status] of [["shop", 403], ["root", 200]] as const) {
+    const response = await fetch(topics, { method: "POST", headers: basic(user) });
+    assertEquals([response.status, await response.json().then(({ code }) => code)], [
+      status,
+      status === 403 ? "not_authorized" : undefined,
     ]);
+  }
 
-    // Users see the state of all groups, and the words of entries that they may read.
-    for (const [subject, words] of [["managers", "grant"], ["orders/0", "1 message"]]) {
-      const page = `http://${cluster.managers[0].http}/dashboard/raft?after=&subject=${subject}`;
-      for (const user of ["root", "shop"]) {
-        const { nodes: [{ entries }] } = await (await fetch(page, { headers: basic(user) })).json();
-        const shown = entries.some(({ text }: { readonly text: string }) => text.includes(words));
-        assertEquals([entries.length > 0, shown], [true, user === "root"], subject);
-      }
-    }
-
-    // What is done over HTTP is noted as the user's, with the address of the user's machine.
-    const topics = `http://${cluster.managers[0].http}/topics?name=web`;
-    for (const [user, status] of [["shop", 403], ["root", 200]] as const) {
-      const response = await fetch(topics, { method: "POST", headers: basic(user) });
-      assertEquals([response.status, await response.json().then(({ code }) => code)], [
-        status,
-        status === 403 ? "not_authorized" : undefined,
-      ]);
-    }
-
-    await cluster.done(["revoke", "shop", "produce", "ord*", ...root]);
-    await eventually("the revocation", async () => {
-      const { code, stderr } = await cluster.run(["produce", "orders", ...shop], "two\n");
-      return (code === 1 && stderr.includes("no right produce")) || null;
+  await cluster.done(["revoke", "shop", "produce", "ord*", ...root]);
+  await eventually("the revocation", async () => {
+    const { code, stderr } = await cluster.run(["produce", "orders", ...shop], "two\n");
+    return (code === 1 && stderr.includes("no right produce"));
+  });
+  // Refusals are written to the log together, a second after the first.
+  const expected = [
+    "root: revoke shop produce ord*: done",
+    "shop: manager.create_topic (admin web): not_authorized",
+    "root: create topic web, partitions: 1: done",
+  ];
+  await eventually("the refusals in the audit log", async () => {
+    const audit = ["cluster", "audit", "--last", "100", "--json", ...root];
+    const acts = (await cluster.done(audit)).trim().split("\n").map((line) => JSON.parse(line));
+    const shown = acts.map(({ who, from, act, outcome }) => {
+      assertEquals(/^127\.0\.0\.1:\d+$/.test(from), true, from);
+      return `${who}: ${act}: ${outcome}`;
     });
-    // Refusals are written to the log together, a second after the first.
-    const expected = [
-      "root: revoke shop produce ord*: done",
-      "shop: manager.create_topic (admin web): not_authorized",
-      "root: create topic web, partitions: 1: done",
-    ];
-    await eventually("the refusals in the audit log", async () => {
-      const audit = ["cluster", "audit", "--last", "100", "--json", ...root];
-      const acts = (await cluster.done(audit)).trim().split("\n").map((line) => JSON.parse(line));
-      const shown = acts.map(({ who, from, act, outcome }) => {
-        assertEquals(/^127\.0\.0\.1:\d+$/.test(from), true, from);
-        return `${who}: ${act}: ${outcome}`;
-      });
-      assertEquals(expected.filter((line) => !shown.includes(line)), [], shown.join("\n"));
-      return true;
-    });
+    assertEquals(expected.filter((line) => !shown.includes(line)), [], shown.join("\n"));
+    return true;
   });
 });

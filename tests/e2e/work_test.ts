@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, withHarness } from "./harness.ts";
+import { eventually, type Harness, processes } from "./harness.ts";
 import { numberedLines, QueueCluster } from "./queue_cluster.ts";
 
 /**
@@ -19,139 +19,130 @@ function noting(harness: Harness) {
   return { command, lines };
 }
 
-Deno.test("every job is done while workers, brokers and managers are killed (-9)", async () => {
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness);
+processes.test("every job is done while workers, brokers and managers are killed (-9)", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  await cluster.done(["topic", "create", "t", "--partitions", "2"]);
+  const wanted = numberedLines(0, 400);
+  await cluster.done(["produce", "t"], wanted.map((line) => `${line}\n`).join(""));
+  const { command, lines } = noting(harness);
+  const flags = ["--group", "g", "--parallel", "4", "--lease", "2s", "--backoff", "100ms"];
+  const managers = ["--bootstrap", cluster.bootstrap];
+  const hire = () => harness.start("work", "t", ...flags, ...managers, "--", ...command("true"));
+  const workers = [hire(), hire(), hire()];
+  const progress = (count: number) =>
+    eventually(`${count} jobs to be done`, () => lines().length >= count);
+  await progress(50);
+  await workers[0].kill();
+  await progress(100);
+  const [broker] = cluster.brokers;
+  await broker.process.kill();
+  workers.push(hire());
+  await progress(200);
+  cluster.restart(broker);
+  const manager = await cluster.leadingManager();
+  await manager.process.kill();
+  await cluster.ready();
+  for (const other of cluster.brokers.slice(1)) {
+    await other.process.kill();
+    cluster.restart(other);
     await cluster.ready();
-    await cluster.done(["topic", "create", "t", "--partitions", "2"]);
-    const wanted = numberedLines(0, 400);
-    await cluster.done(["produce", "t"], wanted.map((line) => `${line}\n`).join(""));
-    const { command, lines } = noting(harness);
-    const flags = ["--group", "g", "--parallel", "4", "--lease", "2s", "--backoff", "100ms"];
-    const managers = ["--bootstrap", cluster.bootstrap];
-    const hire = () => harness.start("work", "t", ...flags, ...managers, "--", ...command("true"));
-    const workers = [hire(), hire(), hire()];
-    const progress = (count: number) =>
-      eventually(`${count} jobs to be done`, () => lines().length >= count || null);
-    await progress(50);
-    await workers[0].kill();
-    await progress(100);
-    const [broker] = cluster.brokers;
-    await broker.process.kill();
-    workers.push(hire());
-    await progress(200);
-    cluster.restart(broker);
-    const manager = await cluster.leadingManager();
-    await manager.process.kill();
-    await cluster.ready();
-    for (const other of cluster.brokers.slice(1)) {
-      await other.process.kill();
-      cluster.restart(other);
-      await cluster.ready();
-    }
-    await eventually("all jobs to be done", () => new Set(lines()).size === 400 || null);
-    assertEquals([...new Set(lines())].sort(), [...wanted].sort());
-    // Only what was in the hands of those that were killed may come twice.
-    assert(lines().length < 500, `${lines().length} commands for 400 jobs`);
-    // A command has written its line before its worker says so, and that may have been killed.
-    await eventually("all jobs to be finished", async () => {
-      const { lanes } = JSON.parse(await cluster.done(["group", "describe", "g", "--json"]));
-      const left = lanes.map(({ open, dead }: { open: number; dead: number }) => open + dead);
-      return left.join() === "0,0" || null;
-    });
+  }
+  await eventually("all jobs to be done", () => new Set(lines()).size === 400);
+  assertEquals([...new Set(lines())].sort(), [...wanted].sort());
+  // Only what was in the hands of those that were killed may come twice.
+  assert(lines().length < 500, `${lines().length} commands for 400 jobs`);
+  // A command has written its line before its worker says so, and that may have been killed.
+  await eventually("all jobs to be finished", async () => {
+    const { lanes } = JSON.parse(await cluster.done(["group", "describe", "g", "--json"]));
+    const left = lanes.map(({ open, dead }: { open: number; dead: number }) => open + dead);
+    return left.join() === "0,0";
   });
 });
 
-Deno.test("a job that fails is tried again, then its copy is among the dead letters", async () => {
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness);
-    await cluster.ready();
-    for (const topic of ["t", "dead"]) await cluster.done(["topic", "create", topic]);
-    await cluster.done(["produce", "t"], "good\nbad\nbusy\nhopeless\n");
-    const { command, lines } = noting(harness);
-    const verdict = 'case "$line" in bad) exit 1;; hopeless) exit 9;; esac';
-    const rules = [
-      "--retries",
-      "2",
-      "--backoff",
-      "50ms",
-      "--reject-status",
-      "9",
-      "--dead-letters",
-      "dead",
-    ];
-    const summary = await harness.run([
-      "work",
-      "t",
-      "--group",
-      "g",
-      ...rules,
-      "--max",
-      "6",
-      "--parallel",
-      "4",
-      "--json",
-      "--bootstrap",
-      cluster.bootstrap,
-      "--",
-      ...command(verdict),
-    ]);
-    assertEquals(summary.code, 0, summary.stderr);
-    assertEquals(JSON.parse(summary.stdout), { done: 2, failed: 3, "put back": 0, "given up": 1 });
-    assertStringIncludes(summary.stderr, "t/0 offset 1: attempt 3 ended with status 1");
-    assertEquals(lines().sort(), ["busy", "good"]);
-    const dead = await eventually("both copies", async () => {
-      const copies = (await cluster.done(["consume", "dead", "--json"])).split("\n").slice(0, -1);
-      return copies.length === 2 ? copies.map((line) => JSON.parse(line)) : null;
-    });
-    assertEquals(dead.map(({ value }) => value).sort(), ["bad", "hopeless"]);
-    const lane = async () =>
-      JSON.parse(await cluster.done(["group", "describe", "g", "--json"])).lanes[0];
-    await eventually("no dead job to be left", async () => (await lane()).dead === 0 || null);
-    const refused = await cluster.run(["consume", "t", "--group", "g"]);
-    assert(refused.code !== 0 && refused.stderr.includes("trilog work"), refused.stderr);
-    // It has left no consumer group of that name.
-    assertEquals((await cluster.done(["group", "list"])).match(/^g /gm)?.length, 1);
-    await cluster.done(["group", "reset", "g", "--topic", "t", "--to", "2"]);
-    const once = ["t", "--group", "g", "--max", "1", "--parallel", "4", "--", "cat"];
-    const { stdout } = await harness.run(["work", "--bootstrap", cluster.bootstrap, ...once]);
-    assertEquals([stdout.trim(), (await lane()).open], ["busy", 1]);
+processes.test("a job that fails is tried again, then its copy is among the dead letters", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  for (const topic of ["t", "dead"]) await cluster.done(["topic", "create", topic]);
+  await cluster.done(["produce", "t"], "good\nbad\nbusy\nhopeless\n");
+  const { command, lines } = noting(harness);
+  const verdict = 'case "$line" in bad) exit 1;; hopeless) exit 9;; esac';
+  const rules = [
+    "--retries",
+    "2",
+    "--backoff",
+    "50ms",
+    "--reject-status",
+    "9",
+    "--dead-letters",
+    "dead",
+  ];
+  const summary = await harness.run([
+    "work",
+    "t",
+    "--group",
+    "g",
+    ...rules,
+    "--max",
+    "6",
+    "--parallel",
+    "4",
+    "--json",
+    "--bootstrap",
+    cluster.bootstrap,
+    "--",
+    ...command(verdict),
+  ]);
+  assertEquals(summary.code, 0, summary.stderr);
+  assertEquals(JSON.parse(summary.stdout), { done: 2, failed: 3, "put back": 0, "given up": 1 });
+  assertStringIncludes(summary.stderr, "t/0 offset 1: attempt 3 ended with status 1");
+  assertEquals(lines().sort(), ["busy", "good"]);
+  const dead = await eventually("both copies", async () => {
+    const copies = (await cluster.done(["consume", "dead", "--json"])).split("\n").slice(0, -1);
+    return copies.length === 2 ? copies.map((line) => JSON.parse(line)) : null;
   });
+  assertEquals(dead.map(({ value }) => value).sort(), ["bad", "hopeless"]);
+  const lane = async () =>
+    JSON.parse(await cluster.done(["group", "describe", "g", "--json"])).lanes[0];
+  await eventually("no dead job to be left", async () => (await lane()).dead === 0);
+  const refused = await cluster.run(["consume", "t", "--group", "g"]);
+  assert(refused.code !== 0 && refused.stderr.includes("trilog work"), refused.stderr);
+  // It has left no consumer group of that name.
+  assertEquals((await cluster.done(["group", "list"])).match(/^g /gm)?.length, 1);
+  await cluster.done(["group", "reset", "g", "--topic", "t", "--to", "2"]);
+  const once = ["t", "--group", "g", "--max", "1", "--parallel", "4", "--", "cat"];
+  const { stdout } = await harness.run(["work", "--bootstrap", cluster.bootstrap, ...once]);
+  assertEquals([stdout.trim(), (await lane()).open], ["busy", 1]);
 });
 
-Deno.test("over HTTP a job is taken, renewed and finished; one that is not comes again", async () => {
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness, { http: true });
-    await cluster.ready();
-    await cluster.done(["topic", "create", "t"]);
-    await cluster.done(["produce", "t"], "one\ntwo\n");
-    const ask = async (act: string, fields: object) => {
-      const body = JSON.stringify(fields);
-      const headers = { "content-type": "application/json" };
-      const url = `http://${cluster.managers[0].http}/topics/t/groups/g/${act}`;
-      const answer = await fetch(url, { method: "POST", headers, body });
-      return await answer.json();
-    };
-    const take = (max: number) =>
-      eventually("jobs", async () => {
-        const { jobs = [] } = await ask("take", { max, wait_seconds: 2 });
-        return jobs.length > 0 ? jobs : null;
-      });
-    const jobs = await take(2);
-    assertEquals(jobs.map(({ message }: { message: string }) => message), ["one", "two"]);
-    assertEquals((await ask("renew", { job: jobs[0].job })).status, "success");
-    assertEquals((await ask("done", { job: jobs[0].job })).status, "success");
-    assertEquals((await ask("retry", { job: jobs[1].job, pause_seconds: 0 })).status, "success");
-    assertEquals((await ask("renew", { job: jobs[1].job })).code, "fenced");
-    await eventually("metrics of the job that is open", async () => {
-      const text = await (await fetch(`http://${cluster.managers[0].http}/metrics`)).text();
-      const isShown = /^trilog_work_open_jobs\{.*group="g".*\} 1$/m.test(text);
-      return isShown && text.includes("trilog_work_oldest_seconds{") || null;
+processes.test("over HTTP a job is taken, renewed and finished; one that is not comes again", async (harness) => {
+  const cluster = await QueueCluster.started(harness, { http: true });
+  await cluster.done(["topic", "create", "t"]);
+  await cluster.done(["produce", "t"], "one\ntwo\n");
+  const ask = async (act: string, fields: object) => {
+    const body = JSON.stringify(fields);
+    const headers = { "content-type": "application/json" };
+    const url = `http://${cluster.managers[0].http}/topics/t/groups/g/${act}`;
+    const answer = await fetch(url, { method: "POST", headers, body });
+    return await answer.json();
+  };
+  const take = (max: number) =>
+    eventually("jobs", async () => {
+      const { jobs = [] } = await ask("take", { max, wait_seconds: 2 });
+      return jobs.length > 0 ? jobs : null;
     });
-    const [again] = await take(1);
-    assertEquals([again.message, again.attempt], ["two", 2]);
-    await ask("reject", { job: again.job });
-    const { from, to, tries } = JSON.parse(await cluster.done(["group", "dead", "g", "--json"]));
-    assertEquals([from, to, tries], [1, 2, 2]);
+  const jobs = await take(2);
+  assertEquals(jobs.map(({ message }: { message: string }) => message), ["one", "two"]);
+  assertEquals((await ask("renew", { job: jobs[0].job })).status, "success");
+  assertEquals((await ask("done", { job: jobs[0].job })).status, "success");
+  assertEquals((await ask("retry", { job: jobs[1].job, pause_seconds: 0 })).status, "success");
+  assertEquals((await ask("renew", { job: jobs[1].job })).code, "fenced");
+  await eventually("metrics of the job that is open", async () => {
+    const text = await (await fetch(`http://${cluster.managers[0].http}/metrics`)).text();
+    const isShown = /^trilog_work_open_jobs\{.*group="g".*\} 1$/m.test(text);
+    return isShown && text.includes("trilog_work_oldest_seconds{");
   });
+  const [again] = await take(1);
+  assertEquals([again.message, again.attempt], ["two", 2]);
+  await ask("reject", { job: again.job });
+  const { from, to, tries } = JSON.parse(await cluster.done(["group", "dead", "g", "--json"]));
+  assertEquals([from, to, tries], [1, 2, 2]);
 });

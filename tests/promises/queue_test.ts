@@ -6,12 +6,12 @@ import { withoutRepeats } from "../clients/kafka/client.ts";
 import { kafkaClients } from "../clients/kafka/present.ts";
 import { eventually } from "../e2e/harness.ts";
 import { PersistentClient } from "../e2e/http_client.ts";
-import { numberedLines } from "../e2e/queue_cluster.ts";
+import { asText, numberedLines } from "../e2e/queue_cluster.ts";
 import { sharedCluster } from "../e2e/shared_cluster.ts";
 import { findChromium } from "../programs.ts";
 
 const COUNT = 100;
-const text = numberedLines(0, COUNT).map((line) => `${line}\n`).join("");
+const text = asText(numberedLines(0, COUNT));
 
 const test = sharedCluster({ http: true });
 

@@ -158,7 +158,7 @@ for (const release of RELEASES) {
           await program.run(["consume", "logs", "--group", "probe", "--max", "1", ...at]);
           const words = ["--group", "logs/0", "--records"];
           const records = await done(["inspect", join(folder, `queue-${end}`, "b1"), ...words]);
-          return records.includes("drop_positions") || null;
+          return records.includes("drop_positions");
         }, 120_000);
         await checkPositions();
         await done(["produce", "logs", "--bootstrap", bootstrap], "one more\n");
@@ -209,7 +209,7 @@ for (const release of RELEASES) {
       const command = new TextEncoder().encode("command 41");
       await eventually("a leader", () => servers.find((server) => server.start(command).isLeader));
       const all = ["20 commands", ...Array.from({ length: 21 }, (_, at) => `command ${at + 21}`)];
-      await eventually("all commands", () => applied.every(({ length }) => length === 22) || null);
+      await eventually("all commands", () => applied.every(({ length }) => length === 22));
       for (const server of servers) server.kill();
       for (const texts of applied) assertEquals(texts, all);
     });

@@ -57,16 +57,13 @@ Deno.test({
         ];
         // A topic that is asked for while the servers start may be made without an answer.
         const look = use.replace(/^(trilog topic create|curl) .*\n/gm, "");
-        await eventually(
-          "the servers",
-          async () => await shell("desk", look).status() === 0 || null,
-        );
+        await eventually("the servers", async () => await shell("desk", look).status() === 0);
         let shown = "";
         await eventually("the cluster to serve its clients", async () => {
           const client = shell("desk", use);
           await client.status();
           shown += client.text("stdout");
-          return expected.every((part) => shown.includes(part)) || null;
+          return expected.every((part) => shown.includes(part));
         });
       } finally {
         await Promise.all(machines.map((machine) => machine.terminate()));

@@ -80,7 +80,7 @@ export function kafkaJsClient(connection: Connection): KafkaClient {
         },
       });
       for (const { partition, offset } of begins) consumer.seek({ topic, partition, offset });
-      await eventually("all messages", () => new Set(values).size === left || null);
+      await eventually("all messages", () => new Set(values).size === left);
       await consumer.disconnect();
       return [...new Set(values)].sort();
     },

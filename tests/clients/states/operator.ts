@@ -13,8 +13,7 @@ const saying = (words: string) => `.headline h2:has-text("${words}")`;
 /** Orders keep coming, and the only member of the group `billing` hangs. */
 async function busyCluster(harness: Harness): Promise<QueueCluster> {
   const managerFlags = ["--dashboard-operations"];
-  const cluster = new QueueCluster(harness, { http: true, managerFlags });
-  await cluster.ready();
+  const cluster = await QueueCluster.started(harness, { http: true, managerFlags });
   await cluster.createTopic("orders", 6);
   await cluster.createTopic("payments", 4);
   const feeder = cluster.start("produce", "orders", "--key-separator", ":", "--timeout", "10m");
@@ -132,7 +131,7 @@ export async function disks(harness: Harness, camera: Camera): Promise<void> {
   console.log((await cluster.run(["explain"])).stdout);
   disk.free();
   await eventually("the repair", async () => {
-    return (await cluster.status()).partitions.every(({ state }) => state === "ok") || null;
+    return (await cluster.status()).partitions.every(({ state }) => state === "ok");
   });
   await page.goto(`http://${cluster.managers[0].http}/#/history`);
   await camera.shoot(page, "disks-3-history", ".timeline .repairs");

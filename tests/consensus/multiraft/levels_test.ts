@@ -14,6 +14,7 @@ import { AppliedState } from "../../../lib/consensus/multiraft/applied_state.ts"
 import { LATER_TERMS } from "../../../lib/consensus/storage/first_terms.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { Register } from "./cluster.ts";
+import { throwsWith } from "../../refusals.ts";
 
 const membership = {
   voters: ["a", "b"],
@@ -46,8 +47,7 @@ Deno.test("a membership of the first level has the form of the first releases", 
 
 Deno.test("what a newer trilog wrote is refused as such, whatever follows the level", () => {
   const newer = encodeMembership(atLevel(membership, HIGHEST_LEVEL + 1));
-  const error = assertThrows(() => decodeMembership(newer), TrilogError, "a newer trilog wrote it");
-  assertEquals(error.code, "unsupported_version");
+  throwsWith("unsupported_version", () => decodeMembership(newer), "a newer trilog wrote it");
 });
 
 Deno.test("a level is kept by changes of members, and never lowered", () => {

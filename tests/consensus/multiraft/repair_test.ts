@@ -5,6 +5,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { NoDescriptorError } from "../../../lib/consensus/storage/disk.ts";
 import type { Compaction } from "../../../lib/consensus/multiraft/checkpoints.ts";
 import { type Node, TestCluster } from "./cluster.ts";
+import { throwsWith } from "../../refusals.ts";
 
 const VALUE = new Uint8Array(300).fill(7);
 
@@ -90,8 +91,7 @@ Deno.test("a follower repairs what it cannot read for a client, from its leader"
   const all = () => {
     for (let from = 1; from <= replica.appliedIndex; from += 1) replica.readCommitted(from, 1);
   };
-  const refused = assertThrows(all, TrilogError, "are being repaired");
-  assertEquals(refused.code, "unavailable");
+  throwsWith("unavailable", all, "are being repaired");
   await cluster.until("it is repaired", () => !replica.repair.underWay);
   all();
 });

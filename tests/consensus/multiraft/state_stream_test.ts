@@ -1,8 +1,8 @@
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { concatBytes } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { pack, type Packable } from "../../../lib/base/msgpack.ts";
 import { batched, StateReader, streamOf } from "../../../lib/consensus/multiraft/state_stream.ts";
+import { throwsWith } from "../../refusals.ts";
 
 const VALUES: Packable[] = [1, "two", [3, [4]], new Uint8Array(300).fill(5), null, "rest"];
 
@@ -38,11 +38,10 @@ Deno.test("a stream that is cut off or has an absurd length is malformed", () =>
   const bytes = concatBytes([...streamOf(2, ["a", "bcd"])]);
   for (let length = 2; length < bytes.length; length += 1) {
     const reader = new StateReader([bytes.slice(0, length)]);
-    const error = assertThrows(() => [reader.next(), reader.next()], TrilogError);
-    assertEquals(error.code, "malformed");
+    throwsWith("malformed", () => [reader.next(), reader.next()]);
   }
   const absurd = new StateReader([new Uint8Array([0xc1, 2, 255, 255, 255, 255])]);
-  assertEquals(assertThrows(() => absurd.next(), TrilogError).code, "malformed");
+  throwsWith("malformed", () => absurd.next());
 });
 
 Deno.test("batches are as long as asked for, and hold everything once", () => {

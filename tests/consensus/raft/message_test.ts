@@ -7,6 +7,7 @@ import { messageFromWire, messageToWire } from "../../../lib/consensus/raft/mess
 import { EntryKind, type Message } from "../../../lib/consensus/raft/types.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { membershipOf } from "./disks.ts";
+import { throwsWith } from "../../refusals.ts";
 
 const envelope = { from: "a", to: "b", term: 7 };
 const entry = (index: number, kind: EntryKind, data: Uint8Array) => ({
@@ -80,8 +81,7 @@ Deno.test("an entry's data is a view into the frame, not a copy", () => {
 
 Deno.test("a body with a field missing, left over or of another type is refused as malformed", () => {
   const refused = (wire: Packable) => {
-    const error = assertThrows(() => messageFromWire("a", "b", wire), TrilogError);
-    assertEquals(error.code, "malformed");
+    throwsWith("malformed", () => messageFromWire("a", "b", wire));
   };
   for (const message of MESSAGES) {
     const wire = messageToWire(message) as Packable[];

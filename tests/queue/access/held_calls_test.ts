@@ -27,11 +27,11 @@ Deno.test("attack: heartbeats with long lists fill the memory of a manager", asy
     void cluster.client("root").call(cluster.address, groupHeartbeatMethod.name, params, {
       deadlineMs: 2 * HELD_MS,
     }).catch(() => {});
-    await eventually("it waits", () => rpc.running >= at || null);
+    await eventually("it waits", () => rpc.running >= at);
   }
   await eventually(
     "they hold little",
-    () => heldMemory().heapBytes - beforeBytes < 80 * 1024 * 1024 || null,
+    () => heldMemory().heapBytes - beforeBytes < 80 * 1024 * 1024,
   );
   assert(rpc.running >= 60);
 });

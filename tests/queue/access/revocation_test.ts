@@ -43,7 +43,7 @@ Deno.test("attack: requests and streams that were open before outlive a user's r
   assert(broker !== undefined);
   const alice = { kind: "user", name: "alice" } as const;
   const mayConsume = () => broker.access.allows(alice, "consume", topic);
-  await eventually("the broker knows the right", () => mayConsume() || null);
+  await eventually("the broker knows the right", () => mayConsume());
 
   const { groupId, epoch } = broker.served(topic, 0)!;
   const waits = { offset: 0, maxBytes: 1_000, minBytes: 1, maxWaitMs };
@@ -74,9 +74,9 @@ Deno.test("attack: requests and streams that were open before outlive a user's r
       isolationLevel: 0,
       topics: [{ topic, partitions }],
     });
-    await eventually("both wait", () => broker["fetching"].waiting > 0 || null);
+    await eventually("both wait", () => broker["fetching"].waiting > 0);
     await cluster.ask("root", removeUserMethod, { requestId: "remove", user: "alice" });
-    await eventually("the broker knows of it", () => !mayConsume() || null);
+    await eventually("the broker knows of it", () => !mayConsume());
     await produce(cluster, id);
     const { responses: [{ partitions: [{ errorCode, records }] }] } = await read();
     assertEquals([errorCode, records?.length], [kafkaError.topicAuthorizationFailed, 0]);

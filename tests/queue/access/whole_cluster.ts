@@ -137,7 +137,7 @@ export class WholeCluster {
     await eventually("its partition has a leader", () => this.leader());
     await eventually(
       "the brokers know the users",
-      () => this.brokers.every(({ access }) => access.find("alice") !== null) || null,
+      () => this.brokers.every(({ access }) => access.find("alice") !== null),
     );
   }
 

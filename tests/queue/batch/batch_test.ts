@@ -22,6 +22,7 @@ import { compressions } from "../../../lib/queue/batch/compression.ts";
 import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
 import { varintSize, writeVarint } from "../../../lib/queue/batch/varint.ts";
 import { addAll, randomBytes, randomMessages } from "./support.ts";
+import { throwsWith } from "../../refusals.ts";
 
 function refused(bytes: Uint8Array, because = "", code = "invalid_batch"): void {
   const error = assertThrows(() => validateBatch(bytes), TrilogError, because);
@@ -254,11 +255,10 @@ Deno.test("a message above the limit is refused and leaves the batch as it was",
   const builder = new BatchBuilder();
   builder.add(null, utf8("kept"), 1);
   const before = builder.sizeBytes;
-  const error = assertThrows(
+  throwsWith(
+    "message_too_large",
     () => builder.add(null, new Uint8Array(limits.messageBytes + 1), 1),
-    TrilogError,
   );
-  assertEquals(error.code, "message_too_large");
   assertEquals([builder.count, builder.sizeBytes], [1, before]);
   assert(builder.hasRoomFor(limits.messageBytes));
   builder.add(null, new Uint8Array(limits.messageBytes), 1);

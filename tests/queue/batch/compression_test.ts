@@ -6,6 +6,7 @@ import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.
 import { compress, decompress } from "../../../lib/queue/batch/compression.ts";
 import { xxHash32 } from "../../../lib/queue/batch/xxhash32.ts";
 import { fromBase64, randomBytes } from "./support.ts";
+import { throwsWith } from "../../refusals.ts";
 /** Written by libsnappy 1.1.9, the lz4 tool 1.9.4, python-lz4 and kafka-python 2.0.2. */
 import recorded from "./recorded.json" with { type: "json" };
 
@@ -37,8 +38,7 @@ for (const codec of codecs) {
         const packed = compress(codec, plain);
         assertEquals(decompress(codec, packed, plain.length), plain);
         if (plain.length === 0) continue;
-        const error = assertThrows(() => decompress(codec, packed, plain.length - 1), TrilogError);
-        assertEquals(error.code, "message_too_large");
+        throwsWith("message_too_large", () => decompress(codec, packed, plain.length - 1));
       }
     }
   });

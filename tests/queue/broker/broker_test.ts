@@ -42,7 +42,7 @@ Deno.test("what is produced to the leader is fetched with its offsets, on all re
   assertEquals(await cluster.messages("b2", 1), ["1:m1", "2:m0", "3:m1", "4:m2"]);
   await eventually(
     "followers apply it",
-    () => ["b1", "b3"].every((name) => cluster.partition(name)!.machine.endOffset === 5) || null,
+    () => ["b1", "b3"].every((name) => cluster.partition(name)!.machine.endOffset === 5),
   );
 });
 
@@ -99,10 +99,7 @@ Deno.test("the leader alone can acknowledge, before anything is durable or has a
   assertEquals(await ask(batchOf(50)), { baseOffset: null, timeMs: 0, duplicate: false });
   assertEquals(await cluster.messages("b1"), []);
   disk.full = false;
-  await eventually(
-    "it is there",
-    () => cluster.partition("b1")!.machine.endOffset === 50 || null,
-  );
+  await eventually("it is there", () => cluster.partition("b1")!.machine.endOffset === 50);
   assertEquals(await codeOf(ask(sentBy(7, 0))), "invalid_argument");
 });
 
@@ -117,7 +114,7 @@ Deno.test("a leader deletes the offsets of groups that the managers deleted", as
   cluster.managers.deletedGroups.set("gone", 7).set("made-again", 7);
   await eventually("the offsets are gone", () => {
     const left = [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
-    return left.length === 2 || null;
+    return left.length === 2;
   });
   const left = [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
   assertEquals(left, [["made-again", 8], ["kept", 4]]);
@@ -213,11 +210,8 @@ Deno.test("attack: fetches that wait for more than there is fill the memory of a
   const more = { maxBytes: 2 ** 30, minBytes: 2 ** 30, maxWaitMs: 60_000 };
   const waiting = Array.from({ length: 250 }, () => codeOf(cluster.fetch("b1", 0, more)));
   const { fetching } = cluster.get("b1").broker as unknown as { fetching: Fetching };
-  await eventually("all wait", () => fetching.waiting === waiting.length || null);
-  await eventually(
-    "they hold little",
-    () => heldMemory().buffersBytes < 500 * 1024 * 1024 || null,
-  );
+  await eventually("all wait", () => fetching.waiting === waiting.length);
+  await eventually("they hold little", () => heldMemory().buffersBytes < 500 * 1024 * 1024);
   const { batches } = await cluster.fetch("b1", 0, { ...more, maxWaitMs: 50 });
   assertEquals(batches.length, 3, "all that there is, when the time is over");
 });
@@ -227,7 +221,7 @@ Deno.test("a waiting fetch fails at once when the leader changes", async () => {
   await cluster.host("b1", "b2", "b3");
   const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: LONG_MS }));
   const { broker } = cluster.get("b1");
-  await eventually("it waits", () => broker["fetching"].waiting === 1 || null);
+  await eventually("it waits", () => broker["fetching"].waiting === 1);
   const startMs = systemClock.monotonicMs();
   const { replica } = cluster.partition("b1")!;
   const { term } = replica.raft;
@@ -246,7 +240,7 @@ Deno.test("a waiting fetch fails at once when its partition is deleted", async (
   await cluster.host("b1");
   const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: LONG_MS }));
   const { broker } = cluster.get("b1");
-  await eventually("it waits", () => broker["fetching"].waiting === 1 || null);
+  await eventually("it waits", () => broker["fetching"].waiting === 1);
   const startMs = systemClock.monotonicMs();
   cluster.managers.wanted.clear();
   cluster.managers.bury("g", cluster.id("b1"));
@@ -294,7 +288,7 @@ Deno.test("attack 9: invented groups, generations and HTTP consumers do not fill
   await eventually("the inventions are gone", () => {
     const left = [...machine.positionsLeft?.groups.generations() ?? []].length +
       [...machine.positionsLeft?.consumers.ids() ?? []].length;
-    return left === 2 || null;
+    return left === 2;
   });
   assertEquals([...machine.positionsLeft?.groups.generations() ?? []], [["real", 99]]);
   assertEquals([...machine.positionsLeft?.consumers.ids() ?? []], [3]);

@@ -285,7 +285,7 @@ export class TestBrokers {
   static async start(count: number, segmentBytes = 1024 * 1024): Promise<TestBrokers> {
     const cluster = new TestBrokers(segmentBytes);
     for (let number = 1; number <= count; number += 1) cluster.start(`b${number}`);
-    await eventually("all register", () => cluster.managers.heartbeats.size >= count || null);
+    await eventually("all register", () => cluster.managers.heartbeats.size >= count);
     return cluster;
   }
 

@@ -31,7 +31,7 @@ Deno.test("a superseded value leaves every disk after the longest lag, though no
   cluster.managers.want("g", { replicas, founders: replicas, compaction });
   await eventually("all replicas to end their segments by age", () => {
     const spanOf = (name: string) => cluster.partition(name)?.replica.store.rollAfterMs;
-    return NAMES.every((name) => spanOf(name) === 1_000) || null;
+    return NAMES.every((name) => spanOf(name) === 1_000);
   });
   for (const [baseSequence, value] of ["a secret", "no more"].entries()) {
     const builder = new BatchBuilder();
@@ -40,7 +40,7 @@ Deno.test("a superseded value leaves every disk after the longest lag, though no
   }
   for (const name of NAMES) {
     const has = (text: string) => isOnDisk(cluster.directory(name), text);
-    await eventually(`${name} to drop it`, () => has("no more") && !has("a secret") || null);
+    await eventually(`${name} to drop it`, () => has("no more") && !has("a secret"));
   }
   const left = await eventually("a leader", () => cluster.messages(cluster.leaders()[0]));
   assertEquals(left, ["1:no more"]);

@@ -10,6 +10,7 @@ import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { type Node, TestCluster } from "../../consensus/multiraft/cluster.ts";
 import { sentBy } from "../partition/support.ts";
 import { PartitionWorld } from "./partition_world.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 Deno.test("a leader that was deposed while it slept answers no linearizable fetch", async () => {
   const cluster = new TestCluster(3, ["g"], 1, { newMachine: () => new PartitionMachine() });
@@ -81,7 +82,7 @@ Deno.test("nothing is fetched only where there is nothing, not where a full disk
   };
   world.writtenTo = 3;
   assertEquals(await fetch(1), [1, 3]);
-  assertEquals((await assertRejects(() => fetch(2), TrilogError)).code, "unavailable");
+  await rejectsWith("unavailable", () => fetch(2));
   world.writtenTo = Infinity;
   world.applier.command({ kind: "advance", offset: 10 });
   assertEquals(await fetch(2), [1, 10]);
@@ -99,5 +100,5 @@ Deno.test("messages before those that have rotted are fetched while these are re
     return new Fetching(systemClock).fetch(world.partition, request, () => signal);
   };
   assertEquals((await fetch(0)).batches.length, 2);
-  assertEquals((await assertRejects(() => fetch(2), TrilogError)).code, "unavailable");
+  await rejectsWith("unavailable", () => fetch(2));
 });

@@ -31,7 +31,7 @@ async function fill(cluster: TestBrokers): Promise<void> {
   await eventually("the disks are full", async () => {
     const [leader] = cluster.leaders();
     if (leader === undefined) return null;
-    return await codeOf(cluster.produce(leader, batchOf(500), "g", 500)) === "disk_full" || null;
+    return await codeOf(cluster.produce(leader, batchOf(500), "g", 500)) === "disk_full";
   });
 }
 
@@ -108,7 +108,7 @@ Deno.test("a broker starts on a disk without a free byte, and lets restarted pee
     assertEquals(Math.floor(seen / 2 ** 20), 2, "b1 has let the second start of b2 in");
     assert(directory.hasUnstored, "and has no room to note it");
     cluster.get("b1").disk.capacityBytes = Infinity;
-    await eventually("it is noted when there is room", () => !directory.hasUnstored || null);
+    await eventually("it is noted when there is room", () => !directory.hasUnstored);
   });
 });
 
@@ -119,13 +119,12 @@ Deno.test("a topic is removed from a full disk though another one waits to be ma
     cluster.managers.want("a", { replicas, founders: replicas });
     await eventually(
       "it cannot be made",
-      () => cluster.get("b1").disk.usedBytes() > CAPACITY_BYTES - 40_000 || null,
+      () => cluster.get("b1").disk.usedBytes() > CAPACITY_BYTES - 40_000,
     );
     for (const id of replicas) cluster.managers.bury("g", id);
     await eventually(
       "the room is free, and the other topic is served",
-      () =>
-        cluster.leaders("a").length === 1 && NAMES.every((name) => !cluster.hosted(name)) || null,
+      () => cluster.leaders("a").length === 1 && NAMES.every((name) => !cluster.hosted(name)),
     );
     await cluster.deliver(batchOf(3), "a");
   });

@@ -21,14 +21,14 @@ async function settled(cluster: TestBrokers, ...names: string[]): Promise<void> 
   const wanted = cluster.ids(...names).sort().join();
   await eventually(
     `${names} are the voters`,
-    () => [...cluster.managers.report("g")?.voters ?? []].sort().join() === wanted || null,
+    () => [...cluster.managers.report("g")?.voters ?? []].sort().join() === wanted,
   );
 }
 
 async function level(cluster: TestBrokers, endOffset: number, ...names: string[]): Promise<void> {
   await eventually(
     `${names} have everything`,
-    () => names.every((name) => cluster.partition(name)?.machine.endOffset === endOffset) || null,
+    () => names.every((name) => cluster.partition(name)?.machine.endOffset === endOffset),
   );
 }
 
@@ -92,7 +92,7 @@ Deno.test("a moved partition is removed from its old broker only with a tombston
   assertEquals(cluster.hosted("b1")?.notes.state, "open");
   const directory = join(cluster.directory("b1"), cluster.hosted("b1")!.directory);
   managers.bury("g", cluster.id("b1"));
-  await eventually("b1 removes it", () => cluster.hosted("b1") === undefined || null);
+  await eventually("b1 removes it", () => cluster.hosted("b1") === undefined);
   assertEquals(existsSync(directory), false);
 });
 
@@ -112,7 +112,7 @@ Deno.test("while the partitions of a topic are deleted one by one, none of them 
   };
   managers.wanted.clear();
   for (const group of groups) managers.bury(group, replicas[0]);
-  await eventually("all are deleted", () => served.length === groups.length || null);
+  await eventually("all are deleted", () => served.length === groups.length);
   assertEquals(served, [0, 0, 0]);
 });
 
@@ -125,8 +125,7 @@ Deno.test("a tombstone of an earlier epoch, or older than the replica, removes n
   const kept = async () => {
     await eventually(
       "the tombstone is known",
-      () =>
-        managers.heartbeats.get(cluster.id("b1"))!.assignmentVersion === managers.version || null,
+      () => managers.heartbeats.get(cluster.id("b1"))!.assignmentVersion === managers.version,
     );
     await sleep(systemClock, 50);
     assertEquals(cluster.hosted("b1")?.notes.state, "open");
@@ -158,7 +157,7 @@ Deno.test("a wiped broker returns as another one and takes its own place as a le
   await cluster.kill("b3");
   cluster.wipe("b3");
   cluster.start("b3");
-  await eventually("it registers again", () => cluster.managers.superseded.includes(old) || null);
+  await eventually("it registers again", () => cluster.managers.superseded.includes(old));
   assert(cluster.id("b3") !== old);
   cluster.managers.want("g", { founders, replicas: cluster.ids("b1", "b2", "b3") });
   await settled(cluster, "b1", "b2", "b3");
@@ -185,7 +184,7 @@ Deno.test("a removed broker that meets another one before a manager learns the s
   cluster.managers.superseded.push(removed);
   cluster.managers.version += 1;
   const { directory } = cluster.get("b1").broker.process;
-  await eventually("b1 hears of it", () => directory.peerRecord(removed).superseded || null);
+  await eventually("b1 hears of it", () => directory.peerRecord(removed).superseded);
   cluster.managers.silent = true;
   const running = cluster.start("b2", address);
   const fatal = await eventually("it ends", () => running.fatal);
@@ -204,18 +203,18 @@ Deno.test("retention drops whole segments everywhere, and a new replica gets all
   await cluster.led("b1");
   for (let batch = 0; batch < 100; batch += 1) await cluster.deliver(sentBy(7, batch * 50, 50));
   const bounds = () => cluster.partition("b1")!.machine;
-  await eventually("old messages go", () => bounds().startOffset > 2_000 || null);
+  await eventually("old messages go", () => bounds().startOffset > 2_000);
   assertEquals(await codeOf(cluster.fetch("b1", 0)), "offset_out_of_range");
   // Retention may go on between the look at the bounds and the fetch.
   await eventually("the first message that is kept is read", async () => {
     const { startOffset } = bounds();
     const [first] = await cluster.messages("b1", startOffset).catch(() => [""]);
-    return first.startsWith(`${startOffset}:`) || null;
+    return first.startsWith(`${startOffset}:`);
   });
   for (const name of ["b1", "b2", "b3"]) {
     await eventually(
       `${name} drops them`,
-      () => cluster.partition(name)!.replica.store.bytes() < 16_384 + 4 * 4_096 || null,
+      () => cluster.partition(name)!.replica.store.bytes() < 16_384 + 4 * 4_096,
     );
   }
   const replicas = cluster.ids("b4", "b2", "b3");
@@ -238,8 +237,7 @@ Deno.test("a full disk refuses messages, goes on serving them, and resumes by it
   await eventually(
     "it refuses",
     async () =>
-      await codeOf(cluster.produce("b1", sentBy(8, 0, 50), "g", ATTEMPT_MS)) === "disk_full" ||
-      null,
+      await codeOf(cluster.produce("b1", sentBy(8, 0, 50), "g", ATTEMPT_MS)) === "disk_full",
   );
   assertEquals((await cluster.messages("b1")).length, 50);
   disk.full = false;
@@ -258,8 +256,7 @@ Deno.test("where every disk is full the leader stays and serves; where one is, a
   void cluster.produce("b1", sentBy(7, 50, 50)).catch(() => {});
   await eventually(
     "it refuses",
-    async () =>
-      await codeOf(cluster.produce("b1", sentBy(8, 0, 50), "g", 300)) === "disk_full" || null,
+    async () => await codeOf(cluster.produce("b1", sentBy(8, 0, 50), "g", 300)) === "disk_full",
   );
   // Three times as long as a stalled disk is borne with elsewhere.
   await sleep(systemClock, 1_800);
@@ -368,7 +365,7 @@ Deno.test("a replica without its log or its notes is fenced, never begun again b
   }
   cluster.start("b1");
   assertEquals(cluster.hosted("b1")?.notes.state, "quarantined");
-  await eventually("it registers", () => cluster.managers.heartbeats.size > 0 || null);
+  await eventually("it registers", () => cluster.managers.heartbeats.size > 0);
   await sleep(systemClock, 300);
   assertEquals(cluster.partition("b1"), null);
   assertEquals(readNotes(disk, directory)?.state, "quarantined");
@@ -387,7 +384,7 @@ Deno.test("a founder without its group's directory does not found again, and is 
   cluster.start("b2");
   cluster.start("b3");
   assertEquals(cluster.hosted("b2")?.notes.state, "quarantined");
-  await eventually("both register", () => cluster.managers.heartbeats.size >= 2 || null);
+  await eventually("both register", () => cluster.managers.heartbeats.size >= 2);
   await sleep(systemClock, 1_000);
   assertEquals(cluster.leaders(), [], "b2 must not vote for b3, whose log is short");
   const refusal = await cluster.fetch("b2", 0).then(() => "", (error) => error.message);
@@ -414,7 +411,7 @@ Deno.test("a replica that the managers have seen begin is never begun again by i
   held.close();
   cluster.managers.want("g", { replicas, founders: replicas, bootstrap: false, begun: true });
   cluster.start("b2", address);
-  await eventually("it is held as lost", () => cluster.hosted("b2") !== undefined || null);
+  await eventually("it is held as lost", () => cluster.hosted("b2") !== undefined);
   await level(cluster, 5, "b2");
   await settled(cluster, "b1", "b2", "b3");
   const { rejoinFence } = cluster.hosted("b2")!.notes;
@@ -451,10 +448,7 @@ Deno.test("a group's directory that was copied while it was used and put back is
   Deno.removeSync(path, { recursive: true });
   Deno.renameSync(`${path}-copy`, path);
   cluster.start("b2");
-  await eventually(
-    "its peers to report it",
-    () => cluster.hosted("b2")?.notes.state !== "open" || null,
-  );
+  await eventually("its peers to report it", () => cluster.hosted("b2")?.notes.state !== "open");
   await level(cluster, 500, "b2");
   await settled(cluster, "b1", "b2", "b3");
   assert(cluster.hosted("b2")!.notes.rejoinFence.index > 0);
@@ -465,7 +459,7 @@ Deno.test("a quarantined leader of a quiet group is rebuilt", async () => {
   await cluster.host("b1", "b2", "b3");
   await cluster.deliver(batchOf(5));
   await level(cluster, 5, "b1", "b2", "b3");
-  await eventually("it rests", () => cluster.partition("b2")?.replica.quiescent || null);
+  await eventually("it rests", () => cluster.partition("b2")?.replica.quiescent);
   const { hosting } = cluster.get("b1").broker;
   hosting.quarantine(
     cluster.hosted("b1")!,

@@ -11,12 +11,12 @@ Deno.test("a partition gets the cluster's level when it is next written to, with
     ["b1", "b2", "b3"].map((name) => cluster.partition(name)!.replica.applied.level);
   assertEquals(levels(), [1, 1, 1]);
   cluster.managers.level = 2;
-  await eventually("b1 hears of it", () => cluster.get("b1").broker.level === 2 || null);
+  await eventually("b1 hears of it", () => cluster.get("b1").broker.level === 2);
   assertEquals(levels(), [1, 1, 1], "a quiet partition is left alone");
   // It waits for the homes of groups.
   await eventually("all replicas have it", async () => {
     await cluster.deliver(batchOf(1));
-    return levels().join() === "2,2,2" || null;
+    return levels().join() === "2,2,2";
   });
   // A batch that was answered too late may be there twice, so the log says which offsets were taken.
   const last = await cluster.deliver(batchOf(1));

@@ -105,15 +105,15 @@ Deno.test("groups and consumers go on where they were when homes take them over,
     }
   })();
   cluster.managers.level = 2;
-  await eventually("b1 hears of it", () => cluster.get("b1").broker.level === 2 || null);
+  await eventually("b1 hears of it", () => cluster.get("b1").broker.level === 2);
   await checkAll(cluster);
   await eventually("the partition has handed all over", () => {
     const machines = ["b1", "b2", "b3"].map((name) => cluster.partition(name)!.machine);
-    return machines.every(({ positionsLeft }) => positionsLeft === null) || null;
+    return machines.every(({ positionsLeft }) => positionsLeft === null);
   });
   const homes = () => [...cluster.get("b1").broker.hosting.served()].filter(({ home }) => home);
   const hasSnapshot = () => homes().some(({ replica }) => replica.store.snapshots().length > 0);
-  await eventually("a home has a snapshot", () => hasSnapshot() || null);
+  await eventually("a home has a snapshot", () => hasSnapshot());
   done = true;
   await busy;
   assert(committed > 9);
@@ -146,7 +146,7 @@ Deno.test("homes forget groups that were deleted, and all of a deleted topic", a
   const { machine } = cluster.partition("b1")!;
   await eventually("the homes have all", async () => {
     await cluster.produce("b1", batchOf(1));
-    return machine.positionsLeft === null || null;
+    return machine.positionsLeft === null;
   });
   await deleteGroup(cluster, "a");
   cluster.managers.registeredConsumers = 2;
@@ -157,9 +157,9 @@ Deno.test("homes forget groups that were deleted, and all of a deleted topic", a
       ...consumers,
     ]);
   const rest = [1, "b", "c", "d", "e", "kafka"].join();
-  await eventually("a and 2 are gone", () => left().sort().join() === rest || null);
+  await eventually("a and 2 are gone", () => left().sort().join() === rest);
   assertEquals((await ask(committedOffsetMethod, { group: "a", born: 0 })).offset, null);
   cluster.managers.wanted.delete("g");
   cluster.managers.version += 1;
-  await eventually("nothing is left", () => left().length === 0 || null);
+  await eventually("nothing is left", () => left().length === 0);
 });

@@ -16,7 +16,7 @@ Deno.test("messages go when they are too old on all replicas, though nothing is 
     managers.want("g", { founders, replicas: founders, settings });
     const knows = (id: string) =>
       managers.heartbeats.get(id)!.assignmentVersion === managers.version;
-    await eventually("all know it", () => founders.every(knows) || null);
+    await eventually("all know it", () => founders.every(knows));
   };
   // While messages are written or read none may go: that can take seconds on a busy machine.
   await retain(0);
@@ -26,8 +26,8 @@ Deno.test("messages go when they are too old on all replicas, though nothing is 
   const bytes = partitions[0].replica.store.bytes();
   await retain(1_000);
   for (const { machine, replica } of partitions) {
-    await eventually("the messages are dropped", () => machine.startOffset === 500 || null);
-    await eventually("their room is free", () => replica.store.bytes() < bytes / 4 || null);
+    await eventually("the messages are dropped", () => machine.startOffset === 500);
+    await eventually("their room is free", () => replica.store.bytes() < bytes / 4);
   }
   assertEquals(await codeOf(cluster.fetch("b1", 0)), "offset_out_of_range");
   const { lastIndex } = cluster.partition("b1")!.replica.raft;

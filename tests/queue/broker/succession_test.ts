@@ -15,10 +15,7 @@ function recover(cluster: TestBrokers, endOffset: number, ...replicas: string[])
 }
 
 async function inEpoch(cluster: TestBrokers, name: string, epoch: number): Promise<void> {
-  await eventually(
-    `${name} in epoch ${epoch}`,
-    () => cluster.partition(name)?.epoch === epoch || null,
-  );
+  await eventually(`${name} in epoch ${epoch}`, () => cluster.partition(name)?.epoch === epoch);
 }
 
 function setAsides(cluster: TestBrokers, name: string): string[] {
@@ -45,7 +42,7 @@ Deno.test("a survivor's log goes on in the next epoch, its offsets above all tha
   recover(cluster, 10, ...ids);
   await inEpoch(cluster, "b1", 2);
   await cluster.led("b1");
-  await eventually("the gap", () => cluster.partition("b1")?.machine.endOffset === 10 || null);
+  await eventually("the gap", () => cluster.partition("b1")?.machine.endOffset === 10);
   const { ranges } = await cluster.call("b1", lostOffsetsMethod, { groupId: "g", epoch: 2 });
   assertEquals(ranges, [{ from: 3, to: 10 }]);
   assertEquals(await codeOf(cluster.fetch("b1", 0)), "unknown_group", "the old epoch is over");
@@ -57,12 +54,12 @@ Deno.test("a survivor's log goes on in the next epoch, its offsets above all tha
     await inEpoch(cluster, name, 2);
     await eventually(
       `${name} has everything`,
-      () => cluster.partition(name)?.machine.endOffset === 10 || null,
+      () => cluster.partition(name)?.machine.endOffset === 10,
     );
     assertEquals(setAsides(cluster, name).length, 1);
   }
   await eventually("three voters", () => {
-    return cluster.partition("b1")!.replica.raft.membership.voters.length === 3 || null;
+    return cluster.partition("b1")!.replica.raft.membership.voters.length === 3;
   });
 });
 
@@ -84,7 +81,7 @@ Deno.test("a replica of the next epoch that cannot be named for want of room tak
   const { disk } = cluster.get("b1");
   disk.fullFor = "identity";
   recover(cluster, 10, ...ids);
-  await eventually("a second attempt", () => disk.foundFull > 1 || null);
+  await eventually("a second attempt", () => disk.foundFull > 1);
   assertEquals(cluster.partition("b1"), null);
   disk.fullFor = "";
   await inEpoch(cluster, "b1", 2);
@@ -102,7 +99,7 @@ Deno.test("a log is not copied to a disk that has no room for it", async () => {
   let asked = 0;
   disk.freeBytes = () => (asked += 1, 10);
   recover(cluster, 10, ...ids);
-  await eventually("a second attempt", () => asked > 6 || null);
+  await eventually("a second attempt", () => asked > 6);
   assertEquals(cluster.partition("b1"), null);
   disk.freeBytes = freeBytes;
   await inEpoch(cluster, "b1", 2);
@@ -139,5 +136,5 @@ Deno.test("a crash before the copy is whole leaves the old epoch, one after it b
   assertEquals(cluster.hosted("b1")!.notes.epoch, 2);
   assertEquals(existsSync(old), false);
   await cluster.led("b1");
-  await eventually("the gap", () => cluster.partition("b1")?.machine.endOffset === 5 || null);
+  await eventually("the gap", () => cluster.partition("b1")?.machine.endOffset === 5);
 });

@@ -37,7 +37,7 @@ Deno.test("a broker serves clients by the newest users, also after a start witho
       timeMs: 0,
     }).then(() => "served", (thrown) => toTrilogError(thrown).code);
   const becomes = async (wanted: string) => {
-    await eventually(wanted, async () => await outcome() === wanted || null);
+    await eventually(wanted, async () => await outcome() === wanted);
   };
   await becomes("served");
   cluster.managers.users = [root];
@@ -120,7 +120,7 @@ Deno.test("a user that logs in does what its rights allow, until they are revoke
   const commit = { ...target, group: "g", generation: 1, member: "m", offset: 0 };
   await eventually(
     "the users",
-    async () => await outcome(client, listOffsetsMethod, end) === "served" || null,
+    async () => await outcome(client, listOffsetsMethod, end) === "served",
   );
   assertEquals(await outcome(client, commitMethod, commit), "fenced", "allowed, not claimed");
   assertEquals(await outcome(client, surveyMethod, target), "not_authorized");
@@ -130,7 +130,7 @@ Deno.test("a user that logs in does what its rights allow, until they are revoke
   cluster.managers.usersVersion = 3;
   await eventually(
     "the revocation",
-    async () => await outcome(client, listOffsetsMethod, end) === "not_authorized" || null,
+    async () => await outcome(client, listOffsetsMethod, end) === "not_authorized",
   );
   assertEquals((await words()).has("words"), false);
 });

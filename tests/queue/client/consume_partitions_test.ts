@@ -12,15 +12,9 @@ import { Progress } from "../../../lib/tools/cli/progress.ts";
 import { PartitionReader } from "../../../lib/queue/client/partition_reader.ts";
 import { alterTopicMethod, listOffsetsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { FakeTerminal } from "../../tools/cli/fake_terminal.ts";
-import { FakeProcess, World } from "./consumer_world.ts";
+import { FakeProcess, type World, worldWith } from "./consumer_world.ts";
 
 const second = 1_000;
-
-async function worldWith(partitions: number): Promise<World> {
-  const world = await World.create();
-  await world.createTopic("t", partitions);
-  return world;
-}
 
 function queueOf(world: World): Queue {
   const access = world.access(new FakeProcess(world.clock));

@@ -259,6 +259,13 @@ export class World {
     return member;
   }
 
+  /** A member that takes every message at once. */
+  consume(topics: readonly string[], options: ConsumerOptions = {}): Member {
+    const member = this.join(topics, options);
+    member.iterate();
+    return member;
+  }
+
   /** Ends everything that was begun. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.loss = 0;

@@ -4,24 +4,17 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
-import { eventually, type Harness, nowMs, withHarness } from "../../e2e/harness.ts";
+import { eventually, type Harness, nowMs, processes } from "../../e2e/harness.ts";
 import { QueueCluster } from "../../e2e/queue_cluster.ts";
 
-async function world(
-  run: (cluster: QueueCluster, client: Client) => Promise<void>,
-): Promise<void> {
-  await withHarness(async (harness: Harness) => {
-    const cluster = new QueueCluster(harness);
-    await cluster.ready();
-    await cluster.createTopic("t");
-    await cluster.leader("t");
-    const client = await Client.connect({ bootstrap: cluster.bootstrap.split(",") });
-    try {
-      await run(cluster, client);
-    } finally {
-      client.close();
-    }
-  });
+/** A cluster with a topic `t` that has a leader, and a client of it. */
+async function started(harness: Harness): Promise<{ cluster: QueueCluster; client: Client }> {
+  const cluster = await QueueCluster.started(harness);
+  await cluster.createTopic("t");
+  await cluster.leader("t");
+  const client = await Client.connect({ bootstrap: cluster.bootstrap.split(",") });
+  harness.defer(() => client.close());
+  return { cluster, client };
 }
 
 /** All messages of a partition, from its first on. */
@@ -35,90 +28,87 @@ async function messages(client: Client, topic: string, partition = 0): Promise<s
   return texts;
 }
 
-Deno.test("a hung leader costs clients little more than the time to another, and nothing is sent twice", async () => {
-  await world(async (cluster, client) => {
-    const producer = client.producer();
-    let sent = 0;
-    let longestMs = 0;
-    let going = true;
-    const feeding = (async () => {
-      while (going) {
-        const startMs = nowMs();
-        await producer.send("t", { value: utf8(`${sent++}`) });
-        longestMs = Math.max(longestMs, nowMs() - startMs);
-      }
-    })();
-    await eventually("messages to flow", () => sent > 50 || null);
-    // Elections take 300 to 600 ms, and on a busy machine now and then seconds. A client that waits
-    // for the end of its attempt takes 3 s each time.
-    await eventually("a hang that costs less than an attempt", async () => {
-      const leader = await eventually("the first replica to lead", async () => {
-        const { partitions: [{ leader, replicas }] } = await cluster.status();
-        return cluster.brokers.find(({ id }) => id === leader && id === replicas[0]);
-      });
-      longestMs = 0;
-      leader.process.signal("SIGSTOP");
-      const before = sent;
-      await eventually("messages to flow again", () => sent > before + 50 || null);
-      leader.process.signal("SIGCONT");
-      assert(longestMs < 2_000, `the longest send took ${longestMs} ms`);
-      return true;
+processes.test("a hung leader costs clients little more than the time to another, and nothing is sent twice", async (harness) => {
+  const { cluster, client } = await started(harness);
+  const producer = client.producer();
+  let sent = 0;
+  let longestMs = 0;
+  let going = true;
+  const feeding = (async () => {
+    while (going) {
+      const startMs = nowMs();
+      await producer.send("t", { value: utf8(`${sent++}`) });
+      longestMs = Math.max(longestMs, nowMs() - startMs);
+    }
+  })();
+  await eventually("messages to flow", () => sent > 50);
+  // Elections take 300 to 600 ms, and on a busy machine now and then seconds. A client that waits
+  // for the end of its attempt takes 3 s each time.
+  await eventually("a hang that costs less than an attempt", async () => {
+    const leader = await eventually("the first replica to lead", async () => {
+      const { partitions: [{ leader, replicas }] } = await cluster.status();
+      return cluster.brokers.find(({ id }) => id === leader && id === replicas[0]);
     });
-    going = false;
-    await feeding;
-    assertEquals(await messages(client, "t"), Array.from({ length: sent }, (_, at) => `${at}`));
-    await producer.stop();
+    longestMs = 0;
+    leader.process.signal("SIGSTOP");
+    const before = sent;
+    await eventually("messages to flow again", () => sent > before + 50);
+    leader.process.signal("SIGCONT");
+    assert(longestMs < 2_000, `the longest send took ${longestMs} ms`);
+    return true;
   });
+  going = false;
+  await feeding;
+  assertEquals(await messages(client, "t"), Array.from({ length: sent }, (_, at) => `${at}`));
+  await producer.stop();
 });
 
-Deno.test("added partitions and topics made again are learnt by a client that goes on", async () => {
-  await world(async (cluster, client) => {
-    const producer = client.producer();
-    const reader = client.reader("t", 0, { from: 0 });
-    const restarting = client.reader("t", 0, { from: 0, onReplaced: "restart" });
-    for (let count = 0; count < 5; count += 1) await producer.send("t", { value: utf8("old") });
-    assertEquals((await reader.next()).records.length, 5);
-    assertEquals((await restarting.next()).records.length, 5);
+processes.test("added partitions and topics made again are learnt by a client that goes on", async (harness) => {
+  const { cluster, client } = await started(harness);
+  const producer = client.producer();
+  const reader = client.reader("t", 0, { from: 0 });
+  const restarting = client.reader("t", 0, { from: 0, onReplaced: "restart" });
+  for (let count = 0; count < 5; count += 1) await producer.send("t", { value: utf8("old") });
+  assertEquals((await reader.next()).records.length, 5);
+  assertEquals((await restarting.next()).records.length, 5);
 
-    await cluster.done(["topic", "alter", "t", "--partitions", "8"]);
-    const last = await producer.send("t", { value: utf8("to the last"), partition: 7 });
-    assertEquals(last, { partition: 7, offset: 0 });
-    await eventually("keys to be spread over all partitions", async () => {
-      const key = utf8(`key ${Math.random()}`);
-      return (await producer.send("t", { key, value: utf8("spread") })).partition > 1 || null;
-    });
-
-    await cluster.done(["topic", "delete", "t"]);
-    await cluster.createTopic("t");
-    const again = await producer.send("t", { value: utf8("new"), partition: 0 });
-    assertEquals(again, { partition: 0, offset: 0 });
-    assertEquals(await messages(client, "t"), ["new"]);
-    const error = await assertRejects(async () => {
-      for (;;) await reader.next();
-    }, TrilogError);
-    assertEquals(error.code, "topic_replaced");
-    let { records } = await restarting.next();
-    while (records.length === 0) ({ records } = await restarting.next());
-    assertEquals(records.map(({ value }) => textOf(value!)), ["new"]);
-    await producer.stop();
+  await cluster.done(["topic", "alter", "t", "--partitions", "8"]);
+  const last = await producer.send("t", { value: utf8("to the last"), partition: 7 });
+  assertEquals(last, { partition: 7, offset: 0 });
+  await eventually("keys to be spread over all partitions", async () => {
+    const key = utf8(`key ${Math.random()}`);
+    return (await producer.send("t", { key, value: utf8("spread") })).partition > 1;
   });
+
+  await cluster.done(["topic", "delete", "t"]);
+  await cluster.createTopic("t");
+  const again = await producer.send("t", { value: utf8("new"), partition: 0 });
+  assertEquals(again, { partition: 0, offset: 0 });
+  assertEquals(await messages(client, "t"), ["new"]);
+  const error = await assertRejects(async () => {
+    for (;;) await reader.next();
+  }, TrilogError);
+  assertEquals(error.code, "topic_replaced");
+  let { records } = await restarting.next();
+  while (records.length === 0) ({ records } = await restarting.next());
+  assertEquals(records.map(({ value }) => textOf(value!)), ["new"]);
+  await producer.stop();
 });
 
-Deno.test("without a majority of the managers messages go on, and what needs one names the missing managers", async () => {
-  await world(async (cluster) => {
-    await cluster.managers[0].process.kill();
-    assertEquals((await cluster.run(["produce", "t"], "one\n")).code, 0);
-    await cluster.managers[1].process.kill();
-    assertEquals((await cluster.run(["produce", "t"], "two\n")).code, 0);
-    // The manager that is left must first miss the others.
-    await eventually("the missing managers to be named", async () => {
-      const { code, stderr } = await cluster.run(["topic", "create", "u"]);
-      assert(code !== 0);
-      assert(stderr.includes("no manager quorum"), stderr);
-      for (const { id, address } of cluster.managers.slice(0, 2)) {
-        assert(stderr.includes(`${id} (${address})`), stderr);
-      }
-      return true;
-    });
+processes.test("without a majority of the managers messages go on, and what needs one names the missing managers", async (harness) => {
+  const { cluster } = await started(harness);
+  await cluster.managers[0].process.kill();
+  assertEquals((await cluster.run(["produce", "t"], "one\n")).code, 0);
+  await cluster.managers[1].process.kill();
+  assertEquals((await cluster.run(["produce", "t"], "two\n")).code, 0);
+  // The manager that is left must first miss the others.
+  await eventually("the missing managers to be named", async () => {
+    const { code, stderr } = await cluster.run(["topic", "create", "u"]);
+    assert(code !== 0);
+    assert(stderr.includes("no manager quorum"), stderr);
+    for (const { id, address } of cluster.managers.slice(0, 2)) {
+      assert(stderr.includes(`${id} (${address})`), stderr);
+    }
+    return true;
   });
 });

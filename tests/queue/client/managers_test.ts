@@ -10,6 +10,7 @@ import {
   setPasswordMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../virtual_time.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 type Behaviour = () => Promise<Packable>;
 
@@ -77,8 +78,7 @@ Deno.test("without a quorum the error names the managers that do not answer", as
   const noQuorum = says("unavailable", "no leader is known");
   const world = new World({ "m1:1": refuses, "m2:1": refuses, "m3:1": noQuorum });
   world.managers.update([1, 2, 3].map((n) => ({ id: `m${n}`, address: `m${n}:1` })));
-  const error = await assertRejects(() => world.metadata(1_000), TrilogError);
-  assertEquals(error.code, "unavailable");
+  const error = await rejectsWith("unavailable", () => world.metadata(1_000));
   assertEquals(
     error.message,
     "Cannot complete request in time: no manager quorum: m1 (m1:1) and m2 (m2:1) do not answer",

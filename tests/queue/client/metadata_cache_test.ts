@@ -15,6 +15,7 @@ import {
 import { Routing } from "../../../lib/queue/client/routing.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { topicOf } from "./topic_metadata.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 const broker = { id: "b1", replicaId: "r1", address: "b1:1", rack: "", alive: true };
 
@@ -140,7 +141,7 @@ Deno.test("while requests fail without news, the managers are asked less and les
 Deno.test("a topic that does not exist is looked for each time, and one that is made is found", async () => {
   const world = new World();
   const missing = () => world.clock.settle(world.cache.topic("new", 1_000));
-  assertEquals((await assertRejects(missing, TrilogError)).code, "no_such_topic");
+  await rejectsWith("no_such_topic", missing);
   world.change(topicOf("new", 3, 3));
   assertEquals((await missing()).partitions.length, 3);
 });

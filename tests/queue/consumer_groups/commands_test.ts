@@ -27,6 +27,7 @@ import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { deleteGroup } from "../../../lib/queue/metadata/group_removal.ts";
 import { alterTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf } from "../metadata/fixture.ts";
+import { throwsWith } from "../../refusals.ts";
 
 function clusterWith(partitions: number): Cluster {
   const cluster = clusterOf(3, 1);
@@ -172,7 +173,7 @@ Deno.test("a reset's generation is given while there are no members, above all e
   cluster.run(joinGroup, joining("a"));
   assertEquals(ownersOf(cluster), "0:a@2");
   const refused = () => cluster.run(reserveGeneration, { group: "g", topic: "t" });
-  assertEquals(assertThrows(refused, TrilogError).code, "group_not_empty");
+  throwsWith("group_not_empty", refused);
   cluster.run(leaveGroup, { group: "g", member: "a" });
   assertEquals(cluster.run(reserveGeneration, { group: "g", topic: "t" }), {
     generation: 4,
@@ -194,7 +195,7 @@ Deno.test("what cannot be is refused by name", () => {
   cluster.run(leaveGroup, { group: "g", member: "a" });
   cluster.run(joinGroup, joining("b", { strategy: "round_robin" }));
   const none = () => cluster.run(leaveGroup, { group: "none", member: "a" });
-  assertEquals(assertThrows(none, TrilogError).code, "no_such_group");
+  throwsWith("no_such_group", none);
 });
 
 Deno.test("groups and members are bounded, and those beyond the bounds are refused", () => {
@@ -203,14 +204,14 @@ Deno.test("groups and members are bounded, and those beyond the bounds are refus
     cluster.run(reserveGeneration, { group: name, topic: "t" }).generation;
   for (let at = 0; at < limits.groups; at += 1) reserve(`g${at}`);
   const oneMore = () => cluster.run(joinGroup, joining("a", { group: "one-more" }));
-  assertEquals(assertThrows(oneMore, TrilogError).code, "too_many_groups");
+  throwsWith("too_many_groups", oneMore);
   cluster.run(joinGroup, joining("a", { group: "g0" }));
   cluster.run(deleteGroup, { group: "g1" });
   oneMore();
   cluster.run(deleteGroup, { group: "g2" });
   for (let at = 0; at < limits.groupMembers; at += 1) cluster.run(joinGroup, joining(`m${at}`));
   const crowded = () => cluster.run(joinGroup, joining("too-many"));
-  assertEquals(assertThrows(crowded, TrilogError).code, "invalid_argument");
+  throwsWith("invalid_argument", crowded);
 });
 
 Deno.test("attack: a client that makes many groups of all partitions", () => {
@@ -222,7 +223,7 @@ Deno.test("attack: a client that makes many groups of all partitions", () => {
     groups.set(`g${at}`, { ...group(cluster, "first"), name: `g${at}` });
   }
   const oneMore = () => cluster.run(joinGroup, joining("a", { group: "one-more" }));
-  assertEquals(assertThrows(oneMore, TrilogError).code, "too_many_groups");
+  throwsWith("too_many_groups", oneMore);
   cluster.run(joinGroup, joining("b", { group: "first" }));
   cluster.run(leaveGroup, { group: "g1", member: "a" });
   oneMore();

@@ -26,8 +26,7 @@ Deno.test("beyond the end a consumer fails, or goes on where its options say", a
         metadata: null,
         leaderEpoch: null,
       });
-      const beyond = world.join(["t"], { onBehind, until: () => until });
-      beyond.iterate();
+      const beyond = world.consume(["t"], { onBehind, until: () => until });
       await world.pass(second);
       if (onBehind === "fail") {
         assert(beyond.end instanceof TrilogError);
@@ -48,8 +47,7 @@ Deno.test("a consumer tells of messages that were lost, and goes on behind them"
   partition.applier.command({ kind: "advance", offset: 100 });
   produceToAll(world, 1, 5, 1);
   const losses: Loss[] = [];
-  const member = world.join(["t"], { onLoss: (loss) => losses.push(loss) });
-  member.iterate();
+  const member = world.consume(["t"], { onLoss: (loss) => losses.push(loss) });
   await world.pass(second);
   assertEquals(member.values, numbered(6));
   assertEquals(losses, [{ topic: "t", partition: 0, from: 5, to: 100 }]);
@@ -60,8 +58,7 @@ Deno.test("a group comes to the end though the last messages were aborted", asyn
   const partition = world.partition("t", 0);
   produceToAll(world, 1, 0, 3);
   partition.abort(4);
-  const member = world.join(["t"]);
-  member.iterate();
+  const member = world.consume(["t"]);
   await world.pass(10 * second);
   assertEquals([member.values, partition.committed()], [numbered(3), 7]);
   partition.abort(2);

@@ -21,8 +21,7 @@ function numbersOf(places: readonly TopicPartition[]): number[] {
 async function worldBehind(partitions: number): Promise<World> {
   const world = await worldWith(partitions);
   produceTo(world, 0, 0, 5);
-  const first = world.join(["t"]);
-  first.iterate();
+  const first = world.consume(["t"]);
   await world.pass(second);
   await world.settle(first.consumer.stop());
   produceTo(world, 0, 5, 5);
@@ -59,8 +58,7 @@ Deno.test("a partition that fails is heard of within a second, whatever backlog 
 Deno.test("a partition that failed does not hold up the end of the others", async () => {
   await using world = await worldBehind(2);
   produceTo(world, 1, 0, 5);
-  const member = world.join(["t"], { until: (_, partition) => partition === 0 ? 15 : 5 });
-  member.iterate();
+  const member = world.consume(["t"], { until: (_, partition) => partition === 0 ? 15 : 5 });
   await world.until("the error", () => member.end !== null);
   assert(member.end instanceof TrilogError);
   member.iterate();
@@ -71,11 +69,9 @@ Deno.test("a partition that failed does not hold up the end of the others", asyn
 Deno.test("a rebalance in peace repeats nothing, and does not wait for the next commit tick", async () => {
   await using world = await worldWith(4);
   for (let partition = 0; partition < 4; partition += 1) produceTo(world, partition, 0, 250);
-  const first = world.join(["t"], NO_TICK);
-  first.iterate();
+  const first = world.consume(["t"], NO_TICK);
   await world.until("all messages", () => first.seen.length === 1_000);
-  const late = world.join(["t"], NO_TICK);
-  late.iterate();
+  const late = world.consume(["t"], NO_TICK);
   await world.pass(second);
   assertEquals([first.assigned.length, late.assigned.length], [2, 2], "it took less than a second");
   for (let partition = 0; partition < 4; partition += 1) produceTo(world, partition, 250, 10);
@@ -91,8 +87,7 @@ Deno.test("a message in hand when its partition is to go is committed once it is
   const first = world.join(["t"], NO_TICK);
   first.iterate(() => sleep(first.process.clock, 300));
   await world.pass(second);
-  const late = world.join(["t"], NO_TICK);
-  late.iterate();
+  const late = world.consume(["t"], NO_TICK);
   await world.pass(second);
   assertEquals([first.assigned.length, late.assigned.length], [1, 1]);
   await world.until("all messages", () => first.seen.length + late.seen.length >= 40);
@@ -105,13 +100,11 @@ Deno.test("a commit whose answers are lost while its partition is to go is repea
   await using world = await worldWith(2);
   produceTo(world, 0, 0, 50);
   produceTo(world, 1, 0, 50);
-  const first = world.join(["t"], { ...NO_TICK, revokeMs: 60 * second });
-  first.iterate();
+  const first = world.consume(["t"], { ...NO_TICK, revokeMs: 60 * second });
   await world.pass(second);
   let lost = 0;
   world.loses = (method) => method === "broker.commit" && (lost += 1) <= 2;
-  const late = world.join(["t"], NO_TICK);
-  late.iterate();
+  const late = world.consume(["t"], NO_TICK);
   await world.pass(20 * second);
   assertEquals([lost > 2, first.assigned.length, late.assigned.length], [true, 1, 1]);
   assertEquals(repeatedBy(first, late), []);
@@ -138,8 +131,7 @@ Deno.test("listeners hear of partitions before their first message and before th
   await world.pass(2 * second);
   assertEquals(heard, ["+0,1 seen 0"]);
   assertEquals(first.seen.length, 6);
-  const late = world.join(["t"], { autoCommit: false });
-  late.iterate();
+  const late = world.consume(["t"], { autoCommit: false });
   await world.pass(second);
   const moved = late.assigned.map((place) => Number(place.slice(2)));
   assertEquals([heard[1], moved.length], [`-${moved}`, 1]);
@@ -155,8 +147,7 @@ Deno.test("partitions that are another member's already are lost, not revoked", 
   const note = (sign: string) => (partitions: readonly TopicPartition[]) =>
     void heard.push(`${sign}${numbersOf(partitions)}`);
   const options = { sessionTimeoutMs: second, onRevoked: note("-"), onLost: note("!") };
-  const paused = world.join(["t"], options);
-  paused.iterate();
+  const paused = world.consume(["t"], options);
   await world.pass(second);
   paused.process.pause();
   await world.pass(4 * second);
@@ -188,11 +179,9 @@ Deno.test("what a listener throws is heard of once, and the partitions come and 
 Deno.test("a listener that never resolves delays a partition and the end by revokeMs at most", async () => {
   await using world = await worldWith(2);
   const stuck = new Promise<void>(() => {});
-  const first = world.join(["t"], { revokeMs: second, onRevoked: () => stuck });
-  first.iterate();
+  const first = world.consume(["t"], { revokeMs: second, onRevoked: () => stuck });
   await world.pass(second);
-  const late = world.join(["t"]);
-  late.iterate();
+  const late = world.consume(["t"]);
   await world.pass(second / 2);
   assertEquals(late.assigned.length, 0);
   await world.pass(2 * second);
@@ -205,15 +194,13 @@ Deno.test("a listener that never resolves delays a partition and the end by revo
 Deno.test("after a listener that never resolves a consumer goes on with what it is granted next", async () => {
   await using world = await worldWith(2);
   const heard: string[] = [];
-  const first = world.join(["t"], {
+  const first = world.consume(["t"], {
     revokeMs: second,
     onRevoked: () => new Promise<void>(() => {}),
     onAssigned: (partitions) => void heard.push(`${partitions.length} assigned`),
   });
-  first.iterate();
   await world.pass(second);
-  const late = world.join(["t"]);
-  late.iterate();
+  const late = world.consume(["t"]);
   await world.pass(3 * second);
   await world.settle(late.consumer.stop());
   await world.pass(second);
@@ -224,8 +211,7 @@ Deno.test("after a listener that never resolves a consumer goes on with what it 
 
 Deno.test("a paused partition hands out nothing and stays; resumed it goes on where it was", async () => {
   await using world = await worldWith(2);
-  const member = world.join(["t"]);
-  member.iterate();
+  const member = world.consume(["t"]);
   await world.pass(second);
   member.consumer.pause([{ topic: "t", partition: 0 }]);
   assertEquals(numbersOf(member.consumer.paused), [0]);
@@ -245,8 +231,7 @@ Deno.test("a paused partition hands out nothing and stays; resumed it goes on wh
 Deno.test("a seek forward skips and is committed, a seek back repeats and commits no less", async () => {
   await using world = await worldWith(1);
   produceTo(world, 0, 0, 10);
-  const member = world.join(["t"]);
-  member.iterate();
+  const member = world.consume(["t"]);
   await world.pass(second);
   member.consumer.seek("t", 0, 4);
   await world.pass(3 * second);
@@ -296,11 +281,10 @@ Deno.test("onAssigned may seek, so that a program keeps its own positions", asyn
 Deno.test("a consumer with an end does not end while a partition is paused before it", async () => {
   await using world = await worldWith(1);
   produceTo(world, 0, 0, 3);
-  const member = world.join(["t"], {
+  const member = world.consume(["t"], {
     until: () => 3,
     onAssigned: () => sleep(world.clock, 1),
   });
-  member.iterate();
   await world.until("an assignment", () => member.assigned.length > 0);
   member.consumer.pause();
   await world.pass(5 * second);
@@ -320,8 +304,7 @@ Deno.test("a consumer with an end reads on in a partition that returns from its 
   });
   first.iterate(() => sleep(world.clock, 50));
   await world.until("the first messages", () => first.seen.length === 4);
-  const late = world.join(["t"], untilTen);
-  late.iterate();
+  const late = world.consume(["t"], untilTen);
   await world.pass(second);
   assertEquals([first.end, late.values], [null, []]);
   await world.settle(late.consumer.stop());
@@ -348,8 +331,7 @@ Deno.test("a consumer with an end waits until the managers have taken what it re
   });
   first.iterate();
   await world.until("the end of one", () => first.seen.length === 10);
-  const late = world.join(["t"]);
-  late.iterate();
+  const late = world.consume(["t"]);
   await world.until("the release", () => first.assigned.length === 1);
   await world.settle(late.consumer.stop());
   await world.until("the end", () => first.end !== null);
@@ -380,8 +362,7 @@ Deno.test("arguments that cannot be used are refused by name", async () => {
 Deno.test("a seek beyond the end is an error, and after a seek back commits go on", async () => {
   await using world = await worldWith(1);
   produceTo(world, 0, 0, 10);
-  const member = world.join(["t"]);
-  member.iterate();
+  const member = world.consume(["t"]);
   await world.pass(second);
   member.consumer.seek("t", 0, 1_000);
   await world.pass(3 * second);

@@ -11,6 +11,7 @@ import {
   World,
   worldWith,
 } from "../client/consumer_world.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 const second = 1_000;
 
@@ -35,8 +36,7 @@ Deno.test("joining: a join whose answer is lost is repeated under the same name"
   await using world = await worldWith(1);
   produceToAll(world, 1, 0, 3);
   const lost = loseFirst(world, "manager.join_group", 2);
-  const member = world.join(["t"]);
-  member.iterate();
+  const member = world.consume(["t"]);
   await world.until("the messages", () => member.seen.length === 3);
   assertEquals([lost(), membersOf(world).length], [2, 1]);
 });
@@ -44,8 +44,7 @@ Deno.test("joining: a join whose answer is lost is repeated under the same name"
 Deno.test("joining: a join that ends after stop leaves no member behind", async () => {
   await using world = await worldWith(1);
   loseFirst(world, "manager.join_group", 1);
-  const member = world.join(["t"]);
-  member.iterate();
+  const member = world.consume(["t"]);
   await world.pass(1);
   await world.settle(member.consumer.stop());
   await world.pass(10 * second);
@@ -64,16 +63,14 @@ Deno.test("assigned: a claim whose answer is lost is repeated, and nothing is sk
   await using world = await worldWith(1);
   produceToAll(world, 1, 0, 3);
   const lost = loseFirst(world, "broker.claim", 2);
-  const member = world.join(["t"]);
-  member.iterate();
+  const member = world.consume(["t"]);
   await world.until("the messages", () => member.seen.length === 3);
   assertEquals([lost(), repeatedBy(member)], [2, []]);
 });
 
 Deno.test("assigned: lost heartbeats within the session change nothing", async () => {
   await using world = await worldWith(2);
-  const member = world.join(["t"], { sessionTimeoutMs: 8 * second });
-  member.iterate();
+  world.consume(["t"], { sessionTimeoutMs: 8 * second });
   await world.pass(second);
   const before = [membersOf(world), claimsOf(world, 2)];
   const lost = loseFirst(world, "manager.group_heartbeat", 2);
@@ -85,11 +82,9 @@ Deno.test("assigned: lost heartbeats within the session change nothing", async (
 Deno.test("revoking: a partition that returns before it was released goes on where it was", async () => {
   await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
-  const first = world.join(["t"], { autoCommit: false, revokeMs: 60 * second });
-  first.iterate();
+  const first = world.consume(["t"], { autoCommit: false, revokeMs: 60 * second });
   await world.until("the messages", () => first.seen.length === 8);
-  const late = world.join(["t"]);
-  late.iterate();
+  const late = world.consume(["t"]);
   await world.pass(second);
   assertEquals([first.assigned.length, late.assigned.length], [2, 0], "nothing is committed");
   produceToAll(world, 2, 4, 1);
@@ -103,8 +98,7 @@ Deno.test("revoking: a partition that returns before it was released goes on whe
 Deno.test("revoking: a release whose answer is lost is repeated by the next heartbeat", async () => {
   await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
-  const first = world.join(["t"]);
-  first.iterate();
+  const first = world.consume(["t"]);
   await world.until("the messages", () => first.seen.length === 8);
   const late = world.join(["t"]);
   world.loses = (method) => method === "manager.group_heartbeat" && world.random.chance(0.5);
@@ -122,8 +116,7 @@ Deno.test("revoking: a program that does not return in time loses the partition 
   const first = world.join(["t"], { revokeMs: second });
   // One message is in hand for good.
   await world.settle(first.consumer.next());
-  const late = world.join(["t"]);
-  late.iterate();
+  const late = world.consume(["t"]);
   await world.until("the move", () => late.assigned.length === 1);
   assertEquals(first.assigned.length, 1);
 });
@@ -131,8 +124,7 @@ Deno.test("revoking: a program that does not return in time loses the partition 
 Deno.test("fenced: a partition's fence is heard of before the managers say anything", async () => {
   await using world = await worldWith(1);
   produceToAll(world, 1, 0, 4);
-  const member = world.join(["t"], { autoCommit: false });
-  member.iterate();
+  const member = world.consume(["t"], { autoCommit: false });
   await world.until("the messages", () => member.seen.length === 4);
   const partition = world.partition("t", 0);
   partition.run({ kind: "claim", group: "g", generation: 1_000, born: 1, member: "another" });
@@ -171,8 +163,7 @@ Deno.test("a consumer that cannot go on leaves no timers behind, though it is no
 Deno.test("left: a leave whose answer is lost has left, and stop ends all the same", async () => {
   await using world = await worldWith(1);
   produceToAll(world, 1, 0, 4);
-  const member = world.join(["t"]);
-  member.iterate();
+  const member = world.consume(["t"]);
   await world.until("the messages", () => member.seen.length === 4);
   world.loses = (method) => method === "manager.leave_group";
   await world.settle(member.consumer.stop());
@@ -182,8 +173,7 @@ Deno.test("left: a leave whose answer is lost has left, and stop ends all the sa
 Deno.test("left: where the commit at the end fails, stop says so and has left", async () => {
   await using world = await worldWith(1);
   produceToAll(world, 1, 0, 4);
-  const member = world.join(["t"]);
-  member.iterate();
+  const member = world.consume(["t"]);
   await world.until("the messages", () => member.seen.length === 4);
   const fence = {
     kind: "claim",
@@ -200,8 +190,7 @@ Deno.test("left: where the commit at the end fails, stop says so and has left", 
 Deno.test("left: nothing of a consumer that was stopped waits for anything any more", async () => {
   await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
-  const member = world.join(["t"]);
-  member.iterate();
+  const member = world.consume(["t"]);
   await world.pass(second);
   await world.settle(member.consumer.stop());
   await world.pass(10 * second);
@@ -213,10 +202,8 @@ Deno.test("left: nothing of a consumer that was stopped waits for anything any m
 Deno.test("an instance that restarts takes its partitions back, and no others move", async () => {
   await using world = await worldWith(4);
   produceToAll(world, 4, 0, 10);
-  const first = world.join(["t"], { instanceId: "one" });
-  const other = world.join(["t"], { instanceId: "two" });
-  first.iterate();
-  other.iterate();
+  const first = world.consume(["t"], { instanceId: "one" });
+  const other = world.consume(["t"], { instanceId: "two" });
   await world.until("the messages", () => first.seen.length + other.seen.length === 40);
   await world.until("a division", () => first.assigned.length === 2 && other.assigned.length === 2);
   const [own, others] = [first.assigned, other.assigned];
@@ -224,8 +211,7 @@ Deno.test("an instance that restarts takes its partitions back, and no others mo
   await world.settle(first.consumer.stop());
   await world.pass(3 * second);
   assertEquals(other.assigned, others, "its place is kept");
-  const again = world.join(["t"], { instanceId: "one" });
-  again.iterate();
+  const again = world.consume(["t"], { instanceId: "one" });
   produceToAll(world, 4, 10, 5);
   await world.until("the new messages", () => again.seen.length + other.seen.length >= 30);
   assertEquals([again.assigned, other.assigned], [own, others]);
@@ -239,11 +225,9 @@ Deno.test("an instance that stops keeps its partitions, but not those on their w
   await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
   const options = { autoCommit: false, revokeMs: 60 * second, sessionTimeoutMs: 60 * second };
-  const first = world.join(["t"], { ...options, instanceId: "one" });
-  first.iterate();
+  const first = world.consume(["t"], { ...options, instanceId: "one" });
   await world.until("the messages", () => first.seen.length === 8);
-  const late = world.join(["t"]);
-  late.iterate();
+  const late = world.consume(["t"]);
   await world.pass(second);
   assertEquals([first.assigned.length, late.assigned.length], [2, 0], "nothing is committed");
   await world.settle(first.consumer.stop());
@@ -253,10 +237,8 @@ Deno.test("an instance that stops keeps its partitions, but not those on their w
 
 Deno.test("an instance that does not return within its session loses its partitions", async () => {
   await using world = await worldWith(2);
-  const first = world.join(["t"], { instanceId: "one", sessionTimeoutMs: 2 * second });
-  const other = world.join(["t"]);
-  first.iterate();
-  other.iterate();
+  const first = world.consume(["t"], { instanceId: "one", sessionTimeoutMs: 2 * second });
+  const other = world.consume(["t"]);
   await world.until("a division", () => other.assigned.length === 1 && first.assigned.length === 1);
   await world.settle(first.consumer.stop());
   await world.pass(second);
@@ -266,10 +248,8 @@ Deno.test("an instance that does not return within its session loses its partiti
 
 Deno.test("an instance that leaves for good releases its partitions at once", async () => {
   await using world = await worldWith(2);
-  const first = world.join(["t"], { instanceId: "one", sessionTimeoutMs: 60 * second });
-  const other = world.join(["t"]);
-  first.iterate();
-  other.iterate();
+  const first = world.consume(["t"], { instanceId: "one", sessionTimeoutMs: 60 * second });
+  const other = world.consume(["t"]);
   await world.until("a division", () => other.assigned.length === 1 && first.assigned.length === 1);
   await world.settle(first.consumer.stop({ leave: true }));
   await world.pass(second);
@@ -281,15 +261,13 @@ Deno.test("fenced: of two processes with one instance the older one ends, howeve
     await using world = await worldWith(2);
     produceToAll(world, 2, 0, 5);
     const options = { instanceId: "one", sessionTimeoutMs: 3 * second };
-    const older = world.join(["t"], options);
-    older.iterate();
+    const older = world.consume(["t"], options);
     await world.until("the messages", () => older.seen.length === 10);
     if (sleptMs > 0) {
       older.process.pause();
       await world.pass(sleptMs);
     }
-    const newer = world.join(["t"], options);
-    newer.iterate();
+    const newer = world.consume(["t"], options);
     await world.until("the new one", () => newer.assigned.length === 2);
     older.process.goOn();
     await world.until("the end of the older one", () => older.end !== null);
@@ -298,8 +276,7 @@ Deno.test("fenced: of two processes with one instance the older one ends, howeve
     assert(older.end.message.includes("instance one of group g"), older.end.message);
     await world.pass(10 * second);
     assertEquals([newer.assigned.length, newer.end], [2, null], "it does not return");
-    const again = await assertRejects(() => world.settle(older.consumer.next()), TrilogError);
-    assertEquals(again.code, "fenced");
+    await rejectsWith("fenced", () => world.settle(older.consumer.next()));
   }
 });
 
@@ -340,8 +317,7 @@ Deno.test("instances that stop and restart at random, in peace, deliver each mes
       await world.pass(random.below(400));
     }
     for (const instanceId of names.filter((name) => !running.has(name))) {
-      const member = world.join(["t"], { instanceId });
-      member.iterate();
+      world.consume(["t"], { instanceId });
     }
     const seen = () => new Set(world.members.flatMap(({ values }) => values)).size;
     await world.until(`all messages of seed ${seed}`, () => seen() === 8 * produced);

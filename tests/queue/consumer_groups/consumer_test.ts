@@ -30,8 +30,7 @@ function expected(partitions: number, count: number): string[] {
 Deno.test("a consumer alone gets everything in order, and stop commits it", async () => {
   await using world = await worldWith(3);
   produceToAll(world, 3, 0, 10);
-  const member = world.join(["t"]);
-  member.iterate();
+  const member = world.consume(["t"]);
   await world.pass(2 * second);
   produceToAll(world, 3, 10, 5);
   await world.pass(second);
@@ -55,8 +54,7 @@ Deno.test("the message in hand is not committed until the next one is asked for"
   assertEquals(world.partition("t", 0).committed(), 1);
   await world.settle(member.consumer.stop({ failed: true }));
   assertEquals(world.partition("t", 0).committed(), 1);
-  const next = world.join(["t"]);
-  next.iterate();
+  const next = world.consume(["t"]);
   await world.pass(second);
   assertEquals(next.values, ["0:1", "0:2"]);
 });
@@ -64,11 +62,9 @@ Deno.test("the message in hand is not committed until the next one is asked for"
 Deno.test("members divide the partitions, and those that stay are not claimed again", async () => {
   await using world = await worldWith(4);
   produceToAll(world, 4, 0, 5);
-  const first = world.join(["t"]);
-  first.iterate();
+  const first = world.consume(["t"]);
   await world.pass(2 * second);
-  const second_ = world.join(["t"]);
-  second_.iterate();
+  const second_ = world.consume(["t"]);
   await world.pass(2 * second);
   produceToAll(world, 4, 5, 5);
   await world.pass(2 * second);
@@ -91,10 +87,8 @@ Deno.test("a killed member's partitions move within its session, from what it ha
   await using world = await worldWith(2);
   produceToAll(world, 2, 0, 10);
   const options = { sessionTimeoutMs: 4 * second, autoCommit: false };
-  const victim = world.join(["t"], options);
-  const other = world.join(["t"], options);
-  victim.iterate();
-  other.iterate();
+  const victim = world.consume(["t"], options);
+  const other = world.consume(["t"], options);
   await world.pass(2 * second);
   assertEquals([victim.assigned.length, other.assigned.length], [1, 1]);
   await world.settle(victim.consumer.commit());
@@ -115,13 +109,11 @@ Deno.test("a killed member's partitions move within its session, from what it ha
 
 Deno.test("who waits for a killed member gets its messages, though the coordinator fails to answer", async () => {
   await using world = await worldWith(1);
-  const victim = world.join(["t"], { sessionTimeoutMs: 20 * second });
-  victim.iterate();
+  const victim = world.consume(["t"], { sessionTimeoutMs: 20 * second });
   await world.pass(second);
   victim.process.pause();
   produceToAll(world, 1, 0, 10);
-  const next = world.join(["t"], { until: () => 10 });
-  next.iterate();
+  const next = world.consume(["t"], { until: () => 10 });
   await world.pass(2 * second);
   world.loses = (method) => method === "manager.describe_group";
   await world.pass(8 * second);
@@ -134,13 +126,11 @@ Deno.test("a member paused past its session cannot commit, and returns as anothe
   await using world = await worldWith(1);
   produceToAll(world, 1, 0, 10);
   const options = { sessionTimeoutMs: 2 * second, autoCommit: false };
-  const paused = world.join(["t"], options);
-  paused.iterate();
+  const paused = world.consume(["t"], options);
   await world.pass(second);
   assertEquals(paused.values.length, 10);
   paused.process.pause();
-  const other = world.join(["t"], options);
-  other.iterate();
+  const other = world.consume(["t"], options);
   await world.pass(4 * second);
   assertEquals(other.values.length, 10, "nothing was committed, so all is delivered again");
   await world.settle(other.consumer.commit());
@@ -164,8 +154,7 @@ Deno.test("after a pause a member hands out nothing that it had fetched and lost
   const seen = paused.values.length;
   assert(seen > 1 && seen < 9);
   paused.process.pause();
-  const other = world.join(["t"], options);
-  other.iterate();
+  const other = world.consume(["t"], options);
   await world.pass(4 * second);
   assertEquals(other.values.at(-1), "0:9");
   paused.process.goOn();
@@ -195,11 +184,9 @@ Deno.test("a partition that moves waits until what was handed out of it is commi
   await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
   const options = { autoCommit: false, revokeMs: 5 * second };
-  const first = world.join(["t"], options);
-  first.iterate();
+  const first = world.consume(["t"], options);
   await world.pass(second);
-  const late = world.join(["t"], options);
-  late.iterate();
+  const late = world.consume(["t"], options);
   await world.pass(2 * second);
   assertEquals([first.assigned.length, late.assigned.length], [2, 0]);
   await world.settle(first.consumer.commit());
@@ -212,11 +199,9 @@ Deno.test("a member that does not commit in time loses the partition and gets an
   await using world = await worldWith(2);
   produceToAll(world, 2, 0, 4);
   const options = { autoCommit: false, revokeMs: second };
-  const first = world.join(["t"], options);
-  first.iterate();
+  const first = world.consume(["t"], options);
   await world.pass(second);
-  const late = world.join(["t"], options);
-  late.iterate();
+  const late = world.consume(["t"], options);
   await world.pass(4 * second);
   assertEquals(late.values.length, 4, "delivered again");
   await rejectsWith("fenced", () => world.settle(first.consumer.commit()));
@@ -227,15 +212,13 @@ Deno.test("behind the trim a consumer ends with a clear error, or goes on where 
   for (const onBehind of ["fail", "earliest", "latest"] as const) {
     await using world = await worldWith(1);
     produceToAll(world, 1, 0, 5);
-    const first = world.join(["t"]);
-    first.iterate();
+    const first = world.consume(["t"]);
     await world.pass(second);
     await world.settle(first.consumer.stop());
     produceToAll(world, 1, 5, 5);
     produceToAll(world, 1, 10, 5);
     world.partition("t", 0).trim();
-    const behind = world.join(["t"], { onBehind });
-    behind.iterate();
+    const behind = world.consume(["t"], { onBehind });
     await world.pass(second);
     produceToAll(world, 1, 15, 1);
     await world.pass(second);
@@ -262,14 +245,12 @@ Deno.test("a member that starts at the latest message commits that at once, so n
   await using world = await worldWith(1);
   produceToAll(world, 1, 0, 5);
   const options = { from: "latest", autoCommit: false, sessionTimeoutMs: second } as const;
-  const first = world.join(["t"], options);
-  first.iterate();
+  const first = world.consume(["t"], options);
   await world.pass(second / 2);
   assertEquals(world.partition("t", 0).committed(), 5);
   first.process.pause();
   produceToAll(world, 1, 5, 5);
-  const next = world.join(["t"], options);
-  next.iterate();
+  const next = world.consume(["t"], options);
   await world.pass(4 * second);
   assertEquals(next.values, expected(1, 10).slice(5));
 });
@@ -278,8 +259,7 @@ Deno.test("a consumer with an end stops there, across the partitions it owns", a
   await using world = await worldWith(3);
   produceToAll(world, 3, 0, 5);
   produceToAll(world, 3, 5, 5);
-  const member = world.join(["t"], { until: (_, partition) => partition === 2 ? 0 : 7 });
-  member.iterate();
+  const member = world.consume(["t"], { until: (_, partition) => partition === 2 ? 0 : 7 });
   await world.pass(2 * second);
   assertEquals(member.end, "done");
   assertEquals(allValues([member]), expected(2, 10).filter((value) => Number(value.slice(2)) < 7));
@@ -289,8 +269,7 @@ Deno.test("a consumer with an end stops there, across the partitions it owns", a
 
 Deno.test("partitions that are added are consumed, and those of a topic that is deleted are dropped", async () => {
   await using world = await worldWith(1);
-  const member = world.join(["t"]);
-  member.iterate();
+  const member = world.consume(["t"]);
   await world.pass(second);
   await world.managers.ask(alterTopicMethod, {
     requestId: "alter",
@@ -314,8 +293,7 @@ Deno.test("partitions that are added are consumed, and those of a topic that is 
 Deno.test("a consumer of two topics survives that one is deleted, also when it was expelled meanwhile", async () => {
   await using world = await worldWith(1);
   await world.createTopic("u", 1);
-  const member = world.join(["t", "u"], { sessionTimeoutMs: 2 * second });
-  member.iterate();
+  const member = world.consume(["t", "u"], { sessionTimeoutMs: 2 * second });
   await world.pass(second);
   assertEquals(member.assigned, ["t/0", "u/0"]);
   member.process.pause();
@@ -444,8 +422,7 @@ Deno.test("with pauses and lost answers nothing is skipped, and all is committed
     for (let at = 0; at < 3; at += 1) {
       const named = random.chance(0.5) ? { instanceId: `member-${at}` } : {};
       const options = { sessionTimeoutMs: 2 * second, autoCommitMs: 200, ...named };
-      const member = world.join(["t"], options);
-      member.iterate();
+      const member = world.consume(["t"], options);
       members.push(member);
     }
     world.loss = 0.05;

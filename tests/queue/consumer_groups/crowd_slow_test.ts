@@ -4,7 +4,7 @@ import { assert } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import type { Consumer } from "../../../lib/queue/client/consumer.ts";
-import { eventually, sleep, withHarness } from "../../e2e/harness.ts";
+import { eventually, processes, sleep } from "../../e2e/harness.ts";
 import { QueueCluster } from "../../e2e/queue_cluster.ts";
 
 const PARTITIONS = 100;
@@ -40,49 +40,45 @@ function probe(client: Client): { stop: () => Promise<void> } {
   };
 }
 
-Deno.test("members that join in crowds share a hundred partitions, and leaders stay", async () => {
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness);
-    await cluster.ready();
-    await cluster.createTopic("probe");
-    await cluster.createTopic("t", PARTITIONS);
-    // The homes of groups elect their first leaders before any are counted.
-    await cluster.done(["consume", "probe", "--group", "first"]);
-    await cluster.allOk();
-    await eventually("every partition to be led by its first replica", async () => {
-      const { partitions, homes } = await cluster.status();
-      return [...partitions, ...homes].every(({ leader, replicas }) => leader === replicas[0]) ||
-        null;
-    });
-    const bootstrap = cluster.bootstrap.split(",");
-    const newClient = () => Client.unconnected({ bootstrap });
-    const clients = [newClient()];
-    const before = elections(cluster);
-    const probing = probe(clients[0]);
-    const consumers: Consumer[] = [];
-    let mostHeld = 0;
-    for (const size of STAGES) {
-      while (consumers.length < size) {
-        const client = newClient();
-        clients.push(client);
-        const consumer = client.consumer("g", ["t"]);
-        consumers.push(consumer);
-        void consumer.next();
-      }
-      const least = Math.floor(PARTITIONS / size);
-      await eventually(`a group of ${size} to be settled`, () => {
-        const shares = consumers.map(({ assigned }) => assigned.length);
-        const held = shares.reduce((sum, share) => sum + share, 0);
-        mostHeld = Math.max(mostHeld, held);
-        const even = shares.every((share) => share === least || share === least + 1);
-        return (even && held === PARTITIONS) || null;
-      });
-    }
-    await probing.stop();
-    await Promise.all(consumers.map((consumer) => consumer.stop()));
-    for (const client of clients) client.close();
-    assert(mostHeld <= PARTITIONS, `${mostHeld} were held: two members had one partition`);
-    const elected = elections(cluster) - before;
-    assert(elected <= MOST_ELECTIONS, `${elected} leaders were elected`);
+processes.test("members that join in crowds share a hundred partitions, and leaders stay", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  await cluster.createTopic("probe");
+  await cluster.createTopic("t", PARTITIONS);
+  // The homes of groups elect their first leaders before any are counted.
+  await cluster.done(["consume", "probe", "--group", "first"]);
+  await cluster.allOk();
+  await eventually("every partition to be led by its first replica", async () => {
+    const { partitions, homes } = await cluster.status();
+    return [...partitions, ...homes].every(({ leader, replicas }) => leader === replicas[0]);
   });
+  const bootstrap = cluster.bootstrap.split(",");
+  const newClient = () => Client.unconnected({ bootstrap });
+  const clients = [newClient()];
+  const before = elections(cluster);
+  const probing = probe(clients[0]);
+  const consumers: Consumer[] = [];
+  let mostHeld = 0;
+  for (const size of STAGES) {
+    while (consumers.length < size) {
+      const client = newClient();
+      clients.push(client);
+      const consumer = client.consumer("g", ["t"]);
+      consumers.push(consumer);
+      void consumer.next();
+    }
+    const least = Math.floor(PARTITIONS / size);
+    await eventually(`a group of ${size} to be settled`, () => {
+      const shares = consumers.map(({ assigned }) => assigned.length);
+      const held = shares.reduce((sum, share) => sum + share, 0);
+      mostHeld = Math.max(mostHeld, held);
+      const even = shares.every((share) => share === least || share === least + 1);
+      return (even && held === PARTITIONS);
+    });
+  }
+  await probing.stop();
+  await Promise.all(consumers.map((consumer) => consumer.stop()));
+  for (const client of clients) client.close();
+  assert(mostHeld <= PARTITIONS, `${mostHeld} were held: two members had one partition`);
+  const elected = elections(cluster) - before;
+  assert(elected <= MOST_ELECTIONS, `${elected} leaders were elected`);
 });

@@ -16,8 +16,7 @@ Deno.test("a consumer with an end waits for the partitions of a member that was 
   await using world = await worldWith(1);
   const victim = await busyMember(world);
   victim.process.pause();
-  const next = world.join(["t"], { until: () => 5 });
-  next.iterate();
+  const next = world.consume(["t"], { until: () => 5 });
   await world.pass(3 * second);
   assertEquals([next.end, next.seen.length], [null, 0]);
   assertStringIncludes(next.consumer.waiting!, "its partitions are free 8s after");
@@ -28,21 +27,18 @@ Deno.test("a consumer with an end waits for the partitions of a member that was 
 Deno.test("a consumer with an end leaves the rest to members that live", async () => {
   await using world = await worldWith(1);
   const busy = await busyMember(world);
-  const next = world.join(["t"], { until: () => 5 });
-  next.iterate();
+  const next = world.consume(["t"], { until: () => 5 });
   await world.pass(sessionTimeoutMs / 4 + second);
   assertEquals([next.end, next.seen.length, busy.assigned.length], ["done", 0, 1]);
 });
 
 Deno.test("a member that was killed with nothing left to consume is not waited for", async () => {
   await using world = await worldWith(1);
-  const victim = world.join(["t"], { sessionTimeoutMs });
-  victim.iterate();
+  const victim = world.consume(["t"], { sessionTimeoutMs });
   produceToAll(world, 1, 0, 5);
   await world.pass(3 * second);
   victim.process.pause();
-  const next = world.join(["t"], { until: () => 5 });
-  next.iterate();
+  const next = world.consume(["t"], { until: () => 5 });
   await world.pass(second / 2);
   assertEquals(next.end, "done");
   assert(victim.seen.length === 5);

@@ -11,6 +11,7 @@ import { encodeCommand, type PositionCommand } from "../../../lib/queue/partitio
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import type { Place } from "../../../lib/queue/protocol/homes.ts";
 import { Applier, batchOf } from "../partition/support.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 const place = (partition: number): Place => ({
   topic: "t",
@@ -133,7 +134,7 @@ Deno.test("commits of many partitions are one entry, and a change in the log of 
   home.elect();
   const late = () =>
     former.change({ place: place(0), command: encodeCommand(commit), offsets: null });
-  assertEquals((await assertRejects(late, TrilogError)).code, "not_leader");
+  await rejectsWith("not_leader", late);
 });
 
 Deno.test("a takeover that a change of leader cuts short begins again, and nothing is half known", async () => {
@@ -163,10 +164,7 @@ Deno.test("a takeover that a change of leader cuts short begins again, and nothi
   assert(known !== null);
   assertEquals(groups.map((group) => known.groups.committed(group, 0)), groups.map((_, at) => at));
   const other = { ...place(0), topic: "other" };
-  assertEquals(
-    (await assertRejects(() => home.keeper.know(other), TrilogError)).code,
-    "topic_replaced",
-  );
+  await rejectsWith("topic_replaced", () => home.keeper.know(other));
 });
 
 Deno.test("a home that goes on from an older state has older positions, and takes none over again", async () => {

@@ -1,5 +1,4 @@
-import { assert, assertEquals, assertThrows } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { assert, assertEquals } from "@std/assert";
 import {
   deletedGroupsMethod,
   deleteGroupMethod,
@@ -17,6 +16,7 @@ import { joinGroup, leaveGroup, reserveGeneration } from "../../../lib/queue/met
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { Cluster } from "../metadata/fixture.ts";
 import { Managers } from "../manager/manager_fixture.ts";
+import { throwsWith } from "../../refusals.ts";
 
 const minute = 60_000;
 
@@ -43,9 +43,9 @@ Deno.test("a group with members cannot be deleted, one without is gone at once",
   const cluster = clusterWithTopic();
   const { state } = cluster.machine;
   const refusal = () => cluster.run(deleteGroup, { group: "g" });
-  assertEquals(assertThrows(refusal, TrilogError).code, "no_such_group");
+  throwsWith("no_such_group", refusal);
   cluster.run(joinGroup, joining);
-  assertEquals(assertThrows(refusal, TrilogError).code, "group_not_empty");
+  throwsWith("group_not_empty", refusal);
   cluster.run(leaveGroup, joining);
   cluster.run(deleteGroup, { group: "g" }, "request");
   assert(!state.groups.has("g"));

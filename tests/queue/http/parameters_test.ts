@@ -1,8 +1,7 @@
-import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { Parameters } from "../../../lib/queue/http/parameters.ts";
-import { codeOf } from "../../refusals.ts";
+import { codeOf, throwsWith } from "../../refusals.ts";
 
 function of(query: string, body: string | Uint8Array = ""): Parameters {
   return Parameters.of({ query, body: typeof body === "string" ? utf8(body) : body });
@@ -78,8 +77,7 @@ Deno.test("a body of a Windows program begins with a mark that is no part of it"
 Deno.test("a parameter that no route has is refused with the one that was meant", () => {
   const all = new Set(["topic", "request_id", "partition"]);
   const refusal = (query: string, own: readonly string[]) => {
-    const error = assertThrows(() => of(query).refuseUnknown(own, all), TrilogError);
-    assertEquals(error.code, "invalid_argument");
+    const error = throwsWith("invalid_argument", () => of(query).refuseUnknown(own, all));
     return error.message;
   };
   assertEquals(

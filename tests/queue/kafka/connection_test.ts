@@ -132,6 +132,6 @@ Deno.test("attack: Kafka clients that do not read one answer have the broker kee
   const topicData = [{ name: "g", partitionData }];
   const request = writeRequest("Produce", HEADER, { acks: 1, timeoutMs: 1, topicData });
   const clients = Array.from({ length: 50 }, () => connect(6, { request, answers: 6 }));
-  await eventually("all are read", () => clients.every(({ begun }) => begun() === 6) || null);
-  await eventually("they hold little", () => heldMemory().buffersBytes < 200 * 2 ** 20 || null);
+  await eventually("all are read", () => clients.every(({ begun }) => begun() === 6));
+  await eventually("they hold little", () => heldMemory().buffersBytes < 200 * 2 ** 20);
 });

@@ -51,7 +51,7 @@ async function flood(world: KafkaWorld, bytes: Uint8Array): Promise<void> {
   }
   await eventually(
     "enough of them to be dropped",
-    () => (count - closed) * length <= limits.clientsBufferBytes * 17 / 16 || null,
+    () => (count - closed) * length <= limits.clientsBufferBytes * 17 / 16,
   );
   assert(closed < count, "those that hold little stay");
   {
@@ -87,7 +87,7 @@ Deno.test("attack: Kafka clients that have not logged in send large requests", a
   world.brokers.managers.users = [{ ...user, grants: [{ right: "admin", topics: "*" }] }];
   world.brokers.managers.usersVersion = 2;
   const { broker } = world.brokers.get("b1");
-  await eventually("the users", () => broker.access.required || null);
+  await eventually("the users", () => broker.access.required);
   const socket = await connect(broker.address);
   await send(socket, unfinished(limits.kafkaLoginBytes + 5).subarray(0, 8));
   assertEquals(await socket.read(new Uint8Array(1)), null);
@@ -134,10 +134,7 @@ Deno.test("attack: Kafka clients that wait for more than there is fill the memor
     );
     assert(records!.length > 2 * limits.messageBytes, "all that there is, when the time is over");
   }
-  await eventually(
-    "they hold little",
-    () => heldMemory().buffersBytes < 500 * 1024 * 1024 || null,
-  );
+  await eventually("they hold little", () => heldMemory().buffersBytes < 500 * 1024 * 1024);
   for (const socket of sockets) socket.close();
 });
 
@@ -176,7 +173,7 @@ Deno.test("attack: Kafka clients that read no answers fill the memory of a broke
   // From now on a client gets one batch at a time, which it can still read.
   await eventually("small answers", async () => {
     const bytes = await answerBytes();
-    return (bytes > limits.messageBytes && bytes < 1.5 * limits.messageBytes) || null;
+    return (bytes > limits.messageBytes && bytes < 1.5 * limits.messageBytes);
   });
   for (const socket of sockets) socket.close();
 });

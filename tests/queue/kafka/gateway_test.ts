@@ -277,7 +277,7 @@ Deno.test("a large batch is given up when its client leaves, unless that wants n
     await client.write(writeRequest("Produce", header, produceRequest(large, acks)));
   }
   const { machine } = world.brokers.partition("b1")!;
-  await eventually("the second batch", () => machine.endOffset > 0 || null);
+  await eventually("the second batch", () => machine.endOffset > 0);
   using client = await world.client("b1");
   assertEquals(await produce(client, batchOf(1)), [kafkaError.none, count]);
 });
@@ -287,7 +287,7 @@ Deno.test("the token for clients is the password of the user token", async () =>
   world.brokers.managers.users = [root];
   world.brokers.managers.usersVersion = 2;
   const { access } = world.brokers.get("b1").broker;
-  await eventually("the users", () => access.required || null);
+  await eventually("the users", () => access.required);
   const logIn = async (client: RawKafkaClient, password: string) => {
     await client.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
     const authBytes = utf8(`\0token\0${password}`);

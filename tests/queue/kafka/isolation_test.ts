@@ -57,7 +57,7 @@ Deno.test("a Kafka consumer sees open transactions or not, as its isolation leve
   world.brokers.managers.level = 2;
   await eventually("the partition has the level", async () => {
     const [errorCode] = await produce(client, P);
-    return errorCode === kafkaError.none || null;
+    return errorCode === kafkaError.none;
   });
   assertEquals(await produce(client, P + 1), [kafkaError.invalidTransactionState, -1]);
   assertEquals(await produce(client), [kafkaError.none, 1]);

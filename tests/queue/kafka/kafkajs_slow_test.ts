@@ -37,12 +37,12 @@ Deno.test("kafkajs copies messages in transactions, with the offsets of its grou
         if (isGivenUp) consumer.seek({ topic, partition, offset });
       },
     });
-    await eventually("all are copied", () => tries >= 4 || null);
+    await eventually("all are copied", () => tries >= 4);
     await reader.subscribe({ topic: "copies", fromBeginning: true });
     await reader.run({
       eachMessage: ({ message }) => Promise.resolve(void copies.push(`${message.value}`)),
     });
-    await eventually("the copies are read", () => copies.length >= 3 || null);
+    await eventually("the copies are read", () => copies.length >= 3);
     assertEquals(copies.sort(), ["1", "2", "3"]);
   } finally {
     await Promise.all([producer, consumer, reader].map((client) => client.disconnect()));

@@ -54,7 +54,7 @@ Deno.test("the first batches of a client that wants no answer, and leaves, obey 
     }
   }
   const { machine } = world.brokers.partition("b1")!;
-  await eventually("the small messages", () => machine.endOffset >= 2 || null);
+  await eventually("the small messages", () => machine.endOffset >= 2);
   assertEquals(machine.endOffset, 2);
 });
 

@@ -60,7 +60,7 @@ export class KafkaWorld {
     await brokers.host(...names);
     const knows = (name: string) =>
       brokers.partition(name)?.replica.raft.leader === brokers.id("b1");
-    await eventually("all know the leader", () => names.every(knows) || null);
+    await eventually("all know the leader", () => names.every(knows));
     return world;
   }
 

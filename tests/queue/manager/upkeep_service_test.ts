@@ -8,6 +8,7 @@ import {
   removeBrokerMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { type Managers, managersWith, second } from "./manager_fixture.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 const REPLACE_AFTER_MS = 60 * second;
 const upkeep = { replaceAfterMs: REPLACE_AFTER_MS, rebalancing: "off" } as const;
@@ -99,6 +100,5 @@ Deno.test("only the leader rebalances; any manager takes a wish to drain or to r
   const { hosted, held, draining } = brokers[4];
   assertEquals([hosted, held, draining], [0, 0, true]);
   await managers.ask(removeBrokerMethod, { requestId: "remove", broker: "b5" }, "m2");
-  const refused = await assertRejects(() => managers.heartbeat("b5"), TrilogError);
-  assertEquals(refused.code, "superseded");
+  await rejectsWith("superseded", () => managers.heartbeat("b5"));
 });

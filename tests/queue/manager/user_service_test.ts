@@ -41,6 +41,7 @@ import { delegated } from "../../../lib/queue/access/delegation.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { verifiersOf } from "../metadata/fixture.ts";
 import { type Managers, managersOfGroups, managersWith, second } from "./manager_fixture.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 const consistency = "linearizable";
 const administers: Grant = { right: "admin", topics: "*" };
@@ -255,7 +256,7 @@ Deno.test("attack: a user that changes its password until the managers remember 
     return managers.call(setPasswordMethod, request);
   };
   for (let at = 0; at < MOST_OF_USER; at += 1) await change(at, "alice");
-  assertEquals((await assertRejects(() => change(-1, "alice"), TrilogError)).code, "overloaded");
+  await rejectsWith("overloaded", () => change(-1, "alice"));
   await change(0, "root");
   await managers.pass(limits.requestLeastMemoryMs);
   await change(-1, "alice");

@@ -8,6 +8,7 @@ import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { alterTopic, createTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf, unlimited } from "./fixture.ts";
 import { processorMs } from "../../processor_time.ts";
+import { throwsWith } from "../../refusals.ts";
 
 /** Expects a refusal with that code, and that nothing has changed by it. */
 function refuses(cluster: Cluster, code: ErrorCode, run: () => void): void {
@@ -169,7 +170,7 @@ Deno.test("remembered requests are bounded, and none is forgotten within a minut
   const ask = (requestId: string) => cluster.run(alterTopic, alter, requestId);
   // The fixture's stamps are a millisecond apart.
   for (let request = 0; request < limits.requestAnswers; request += 1) ask(`q${request}`);
-  assertEquals(assertThrows(() => ask("new"), TrilogError).code, "overloaded");
+  throwsWith("overloaded", () => ask("new"));
   ask("q0");
   cluster.index += limits.requestLeastMemoryMs;
   ask("new");
@@ -230,8 +231,7 @@ Deno.test("a snapshot of a newer format, section or section version is refused",
     build(sections.with(2, sections[2].with(1, 2))),
   ];
   for (const bytes of unknown) {
-    const error = assertThrows(() => cluster.machine.restore(bytes), TrilogError);
-    assertEquals(error.code, "unsupported_version");
+    throwsWith("unsupported_version", () => cluster.machine.restore(bytes));
   }
   assertEquals(cluster.machine.snapshot(), snapshot, "a refused snapshot leaves the state alone");
 });

@@ -3,6 +3,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { place } from "../../../lib/queue/metadata/moves.ts";
 import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf, said } from "./fixture.ts";
+import { throwsWith } from "../../refusals.ts";
 
 const groupId = "p/1/0";
 
@@ -112,8 +113,7 @@ Deno.test("a replica that is being deleted is not wanted again until it is gone"
     retired: [{ groupId, epoch: 1, replicaId: "r-b1", placedVersion }],
   });
   const back = { topic: "logs", partition: 0, brokers: ["b1", "b2", "b3"] };
-  const error = assertThrows(() => cluster.run(place, back), TrilogError);
-  assertEquals(error.code, "unavailable");
+  throwsWith("unavailable", () => cluster.run(place, back));
   const { placementVersion: version } = cluster.machine.state;
   cluster.report({ buried: [{ groupId, replicaId: "r-b1", version }] });
   cluster.run(place, back);

@@ -1,5 +1,4 @@
-import { assert, assertEquals, assertThrows } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { assert, assertEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
@@ -19,7 +18,7 @@ import {
   produceAnswer,
 } from "../../../lib/queue/partition/commands.ts";
 import { TimeIndex } from "../../../lib/queue/partition/time_index.ts";
-import { orCode } from "../../refusals.ts";
+import { orCode, throwsWith } from "../../refusals.ts";
 import { Applier, batchOf, sentBy } from "./support.ts";
 
 const fresh = () => new Applier(new PartitionMachine());
@@ -394,8 +393,7 @@ Deno.test("random bytes as a committed command end in a refusal and change nothi
 });
 
 Deno.test("a snapshot of another version is refused", () => {
-  const error = assertThrows(() => new PartitionMachine().restore(pack([2])), TrilogError);
-  assertEquals(error.code, "unsupported_version");
+  throwsWith("unsupported_version", () => new PartitionMachine().restore(pack([2])));
 });
 
 Deno.test("a group begins without an offset where a deleted group of its name left one", () => {

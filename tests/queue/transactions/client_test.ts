@@ -2,12 +2,12 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { textOf } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import type { Consumer } from "../../../lib/queue/client/consumer.ts";
 import { createTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import { eventually } from "../../real_time.ts";
 import { WholeCluster } from "../access/whole_cluster.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 type Test = (client: Client, another: () => Client) => Promise<void>;
 
@@ -109,8 +109,7 @@ Deno.test("another program under the same id ends what the first one has open", 
       await second.transaction((other) => other.produce("out", { value: "new" }), { id });
       second.close();
     }, { id });
-    const error = await assertRejects(() => first, TrilogError);
-    assertEquals(error.code, "producer_fenced");
+    await rejectsWith("producer_fenced", () => first);
     const seen = async () => (await written(client)).length > 0 ? await written(client) : null;
     assertEquals(await eventually("the new one is seen", seen), ["new"]);
   });

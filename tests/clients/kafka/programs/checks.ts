@@ -56,7 +56,7 @@ test("KafkaShareConsumer accepts, releases and rejects", java, async (scene) => 
   // A share group begins at the end of each partition, when its first member has come.
   await eventually("both members to get messages", async () => {
     await produce("t", ["hello", "hello", "hello"]);
-    return members.every((one) => one.lines("stdout").length > 0) || null;
+    return members.every((one) => one.lines("stdout").length > 0);
   }, PATIENCE_MS);
   const first = numberedLines(0, 300);
   await produce("t", [...first, "again", "never"]);

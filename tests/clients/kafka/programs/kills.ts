@@ -35,7 +35,7 @@ async function killEach(cluster: QueueCluster, { feed, count, last }: Flow): Pro
     }
   })();
   const caughtUp = (wanted = Math.max(1, fed)) =>
-    eventually(`${wanted} lines`, async () => await count() >= wanted || null, PATIENCE_MS);
+    eventually(`${wanted} lines`, async () => await count() >= wanted, PATIENCE_MS);
   try {
     for (const broker of cluster.brokers) {
       await caughtUp();
@@ -82,7 +82,7 @@ test("Streams counts each word once while brokers are killed", java, async (scen
   // Words that were counted twice would let it come to the total before it has read all.
   await eventually("every word to be read", async () => {
     const described = await cluster.done(["group", "describe", "word-count", "--json"]);
-    return !/"lag":\s*[1-9]/.test(described) && /"lag":\s*0/.test(described) || null;
+    return !/"lag":\s*[1-9]/.test(described) && /"lag":\s*0/.test(described);
   }, PATIENCE_MS);
   const all = await totals();
   assert(all.every((total, at) => at === 0 || total > all[at - 1]), all.join());
@@ -121,11 +121,7 @@ test(
       },
     });
     assertEquals((await sent()).sort(), lines.sort());
-    await eventually(
-      "the sink",
-      () => connect.arrived.length === lines.length || null,
-      PATIENCE_MS,
-    );
+    await eventually("the sink", () => connect.arrived.length === lines.length, PATIENCE_MS);
     assertEquals(connect.arrived.sort(), lines);
   },
 );

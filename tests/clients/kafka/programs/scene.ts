@@ -16,8 +16,7 @@ interface Scene {
 export function test(name: string, needed: unknown, run: (scene: Scene) => Promise<void>): void {
   const fn = () =>
     withHarness(async (harness) => {
-      const cluster = new QueueCluster(harness, { managers: 1 });
-      await cluster.ready();
+      const cluster = await QueueCluster.started(harness, { managers: 1 });
       await run({
         harness,
         cluster,

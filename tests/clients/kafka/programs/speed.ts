@@ -18,8 +18,7 @@ const LONGEST_MS = 300_000;
 async function messagesPerSecond(java: readonly string[], program: string): Promise<number> {
   let rate = 0;
   await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness, { managers: 1 });
-    await cluster.ready();
+    const cluster = await QueueCluster.started(harness, { managers: 1 });
     await cluster.createTopic("t", 3);
     await cluster.allOk();
     // Unlike the tests, it runs long enough for Java's better compiler.

@@ -67,8 +67,7 @@ export const franzGo = goSuite({
   files: /^(broker|client|consumer|group|produce_request|share|txn)_test/,
   atOnce: 4,
   async serve(harness) {
-    const cluster = new QueueCluster(harness, { managers: 1 });
-    await cluster.ready();
+    const cluster = await QueueCluster.started(harness, { managers: 1 });
     const seeds = cluster.brokers.map(({ address }) => address).join(",");
     // Its default is 500,000 for each of many chains.
     return { KGO_SEEDS: seeds, KGO_TEST_RECORDS: "10000" };
@@ -88,7 +87,7 @@ export const kafkaGo = goSuite({
     harness.start("server", "--listen", "127.0.0.1:9092", "--advertise", address, "--data", data);
     await eventually("the server", async () => {
       const { code } = await harness.run(["topic", "create", "first", "--bootstrap", address]);
-      return code === 0 || null;
+      return code === 0;
     });
     // As its makers' own runs against Kafka 2.8 and later.
     return { KAFKA_VERSION: "4.4.0", KAFKA_SKIP_NETTEST: "1" };

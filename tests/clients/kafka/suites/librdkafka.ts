@@ -72,8 +72,7 @@ export function librdkafka(part: RegExp, atOnce: number): Suite {
     build,
     atOnce,
     async prepare(harness, only) {
-      const cluster = new QueueCluster(harness, { managers: 1 });
-      await cluster.ready();
+      const cluster = await QueueCluster.started(harness, { managers: 1 });
       const settings = join(harness.temporaryDirectory(), "test.conf");
       const servers = cluster.brokers.map(({ address }) => address).join(",");
       Deno.writeTextFileSync(settings, `bootstrap.servers=${servers}\ntest.timeout.multiplier=3\n`);
