@@ -1,14 +1,14 @@
 /**
  * Real processes for tests: the single file is built once, everything started is stopped, every
- * directory is removed, whatever a test does. What it drives is the binary.
+ * directory is removed, whatever a test does. Imports nothing of lib: what it drives is the binary.
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync, walkSync } from "@std/fs";
 import { join } from "@std/path";
-import { eventually, nowMs, PATIENCE_MS } from "../real_time.ts";
+import { eventually, nowMs, PATIENCE_MS } from "./waiting.ts";
 
-export { eventually, nowMs, PATIENCE_MS, sleep } from "../real_time.ts";
+export { eventually, nowMs, PATIENCE_MS, sleep } from "./waiting.ts";
 export { freePort, portBlock } from "./ports.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
