@@ -7,7 +7,7 @@ import type {
   deleteConsumerMethod,
   dequeueMethod,
 } from "../protocol/mod.ts";
-import { Gathering } from "./fetching.ts";
+import { batchAt } from "./fetching.ts";
 import { deletedAnswer, dequeueAnswer } from "../partition/commands.ts";
 import { isWhole, type PositionHandler } from "./positions.ts";
 import type { ServedPartition } from "./served_partition.ts";
@@ -62,16 +62,13 @@ function takenValue(partition: ServedPartition, offset: number): Uint8Array | nu
 /** The value of a committed message. */
 function valueAt(partition: ServedPartition, offset: number): Uint8Array | null {
   if (offset < partition.machine.startOffset) throw dropped(partition, offset, "retention");
-  const gathering = new Gathering(partition, Math.max(offset, partition.startOffset), 1);
-  gathering.readOn();
-  for (const batch of gathering.batches) {
+  const batch = batchAt(partition, Math.max(offset, partition.startOffset));
+  if (batch !== undefined) {
     partition.budget.take(mostRecordBytes(batch));
     for (const record of recordsOf(batch)) {
       if (record.offset === offset) return record.value?.slice() ?? null;
     }
-  }
-  if (gathering.batches.length > 0 && offset >= partition.startOffset) {
-    throw dropped(partition, offset, "a compaction");
+    if (offset >= partition.startOffset) throw dropped(partition, offset, "a compaction");
   }
   // Committed by the others while this disk had no room for it, or dropped here to make room before
   // the group agreed on that: a repeat gets the same message, or the next one.

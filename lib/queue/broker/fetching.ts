@@ -1,9 +1,10 @@
 /**
  * Hands out committed batches as they lie in the log, with offset and epoch patched in.
- * A fetch that finds too little waits for more without costing anything until it arrives.
+ * A fetch that finds too little waits for more without costing anything until it arrives. That of a
+ * Kafka client names several partitions.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, sleep } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { TurnBudget } from "../../base/turn_budget.ts";
@@ -13,7 +14,7 @@ import {
   patchBaseOffset,
   readBatchHeader,
 } from "../batch/batch_header.ts";
-import { mostRecordBytes, recordsAsStored } from "../batch/batch_reader.ts";
+import { endOffsetOf, mostRecordBytes, recordsAsStored } from "../batch/batch_reader.ts";
 import { emptyBatch } from "../batch/empty_batch.ts";
 import { batchIn } from "../partition/commands.ts";
 import type { PartitionMachine } from "../partition/machine.ts";
@@ -29,12 +30,14 @@ const LONGEST_WAIT_MS = 60_000;
 /** Most bytes of batches in one answer: with one more batch it still fits a frame. */
 const MOST_BYTES = limits.peerFrameBytes / 2;
 
+type Wish = Pick<FetchRequest, "minBytes" | "maxBytes" | "maxWaitMs">;
+
 export class Fetching {
   /** Fetches that wait for messages. */
   waiting = 0;
   private readonly budget: TurnBudget;
 
-  constructor(private readonly clock: Clock) {
+  constructor(private readonly clock: Clock, private readonly mostWaiting: number = MOST_WAITING) {
     this.budget = new TurnBudget(clock);
   }
 
@@ -45,22 +48,20 @@ export class Fetching {
     signal: () => AbortSignal,
   ): Promise<FetchAnswer> {
     const { replica, machine } = partition;
-    partition.requireLeader("fetch from");
-    // The commit index of a new leader may still be below that of its predecessor.
-    const isNew = request.offset > machine.endOffset || !replica.divergence.mayShow;
+    const isNew = mayLag(partition, request.offset);
     if (isNew || request.isolation === "linearizable") {
       await replica.readBarrier();
     }
-    if (this.budget.isSpent) await this.waitForRoom(partition, signal());
-    requireInRange(partition, request.offset);
     const gathering = new Gathering(partition, request.offset, request.maxBytes);
-    this.readOn(gathering);
-    if (gathering.bytes < request.minBytes && request.maxWaitMs > 0) {
-      await this.waitForMore(partition, request, gathering, signal());
-      if (gathering.restart()) this.readOn(gathering);
-    }
+    await this.gather([gathering], { ...request, maxBytes: gathering.maxBytes }, signal);
+    if (gathering.failure !== null) throw gathering.failure;
     // More may have come since the last look. Nothing in the answer means that there is nothing.
-    if (gathering.bytes === 0) this.readOn(gathering);
+    if (gathering.bytes === 0) {
+      // It may have been elected again meanwhile.
+      if (mayLag(partition, request.offset)) await replica.readBarrier();
+      gathering.readOn();
+      this.budget.take(gathering.bytes);
+    }
     if (gathering.bytes === 0 && gathering.hasMore && machine.locate(request.offset) !== null) {
       throw unwritten(partition, "fetch from", request.offset);
     }
@@ -71,52 +72,83 @@ export class Fetching {
     return { batches: gathering.batches.map(makePlain), startOffset, endOffset };
   }
 
-  private readOn(gathering: Gathering): void {
-    gathering.readOn();
-    this.budget.take(gathering.bytes);
-  }
-
-  private async waitForRoom(partition: ServedPartition, signal: AbortSignal): Promise<void> {
-    await this.budget.room();
-    if (signal.aborted) {
-      throw new TrilogError(
-        "cancelled",
-        `Cannot fetch from ${partition.label}: the caller has gone`,
-      );
-    }
-    partition.requireLeader("fetch from");
-    // It may have been elected again meanwhile.
-    if (!partition.replica.divergence.mayShow) await partition.replica.readBarrier();
-  }
-
-  private async waitForMore(
-    partition: ServedPartition,
-    request: FetchRequest,
-    gathering: Gathering,
-    signal: AbortSignal,
-  ): Promise<void> {
-    if (this.waiting >= MOST_WAITING) {
-      const state = "too many others wait for messages";
-      throw new TrilogError("overloaded", `Cannot fetch from ${partition.label}: ${state}`);
-    }
-    this.waiting += 1;
+  /** Reads until there are `minBytes` in all, a partition has failed, or the time is over. */
+  async gather(all: readonly Gathering[], wish: Wish, signal: () => AbortSignal): Promise<void> {
+    const { clock, budget } = this;
+    const endMs = clock.monotonicMs() + Math.min(wish.maxWaitMs, LONGEST_WAIT_MS);
+    let waits = false;
     try {
-      const endMs = this.clock.monotonicMs() + Math.min(request.maxWaitMs, LONGEST_WAIT_MS);
-      while (gathering.bytes < Math.min(request.minBytes, gathering.maxBytes)) {
-        const leftMs = endMs - this.clock.monotonicMs();
-        if (leftMs <= 0 || signal.aborted) return;
-        gathering.release();
-        await partition.waitUntil(() => gathering.hasMore, leftMs, signal);
-        partition.requireLeader("fetch from");
-        if (!partition.replica.divergence.mayShow) await partition.replica.readBarrier();
+      for (;;) {
         // A message may wake thousands.
-        if (this.budget.isSpent) await this.waitForRoom(partition, signal);
-        this.readOn(gathering);
+        if (budget.isSpent) await this.waitForRoom(signal());
+        if (!waits) { for (const one of all) one.attempt(() => one.requireInRange()); }
+        const isEnough = this.readOn(all, wish) >= Math.min(wish.minBytes, wish.maxBytes);
+        const hasFailed = all.some(({ failure }) => failure !== null);
+        const leftMs = endMs - clock.monotonicMs();
+        if (isEnough || hasFailed || leftMs <= 0 || signal().aborted) break;
+        if (!waits) this.takePlace(all);
+        waits = true;
+        await waitForMore(clock, all, leftMs, signal());
       }
     } finally {
-      this.waiting -= 1;
+      if (waits) this.waiting -= 1;
     }
+    const released = all.filter(({ isReleased }) => isReleased);
+    for (const one of released) one.attempt(() => one.restart());
+    if (released.length > 0) this.readOn(all, wish);
   }
+
+  /** Takes in what there is now; returns the bytes of all partitions. */
+  private readOn(all: readonly Gathering[], { maxBytes }: Wish): number {
+    let bytes = 0;
+    for (const one of all) {
+      one.attempt(() => {
+        one.partition.requireLeader("fetch from");
+        if (bytes < maxBytes && one.partition.replica.divergence.mayShow) one.readOn();
+        bytes += one.bytes;
+      });
+    }
+    this.budget.take(bytes);
+    return bytes;
+  }
+
+  private async waitForRoom(signal: AbortSignal): Promise<void> {
+    await this.budget.room();
+    if (signal.aborted) throw new TrilogError("cancelled", "Cannot fetch: the caller has gone");
+  }
+
+  private takePlace([first]: readonly Gathering[]): void {
+    if (this.waiting >= this.mostWaiting) {
+      const state = "too many others wait for messages";
+      throw new TrilogError("overloaded", `Cannot fetch from ${first.partition.label}: ${state}`);
+    }
+    this.waiting += 1;
+  }
+}
+
+/**
+ * Whether a fetch needs a read barrier first; throws `not_leader`. The commit index of a new leader may
+ * still be below that of its predecessor: a client would get too low an end, or start again because its
+ * offset is beyond it.
+ */
+export function mayLag(partition: ServedPartition, offset: number): boolean {
+  partition.requireLeader("fetch from");
+  return offset > partition.machine.endOffset || !partition.replica.divergence.mayShow;
+}
+
+/** Resolves when one of the partitions has grown or changed its leader, or the time is over. */
+async function waitForMore(
+  clock: Clock,
+  all: readonly Gathering[],
+  longestMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  if (all.length === 0) return await sleep(clock, longestMs);
+  const woken = all.length === 1 ? null : new AbortController();
+  const end = woken === null ? signal : AbortSignal.any([signal, woken.signal]);
+  for (const one of all) one.release();
+  await Promise.race(all.map((one) => one.partition.waitUntil(() => one.hasMore, longestMs, end)));
+  woken?.abort();
 }
 
 /** `committed`: up to the first open transaction, without aborted messages. */
@@ -135,10 +167,12 @@ export class Gathering {
   /** Where reading goes on. */
   nextOffset: number;
   readonly maxBytes: number;
-  private isReleased = false;
+  isReleased = false;
+  /** Why a fetch cannot go on here; null: it can. */
+  failure: unknown = null;
 
   constructor(
-    private readonly partition: ServedPartition,
+    readonly partition: ServedPartition,
     private readonly offset: number,
     maxBytes: number,
     private readonly reads: Reads = "committed",
@@ -162,17 +196,31 @@ export class Gathering {
     this.isReleased = true;
   }
 
-  /**
-   * Begins again where batches were released, which are then to be read again; else returns false.
-   * Throws `offset_out_of_range` where they are not kept any more.
-   */
-  restart(): boolean {
-    if (!this.isReleased) return false;
-    requireInRange(this.partition, this.offset);
+  /** Released batches are to be read again; throws where they are not kept any more. */
+  restart(): void {
+    this.requireInRange();
     this.isReleased = false;
     this.batches.length = this.bytes = 0;
     this.nextOffset = this.offset;
-    return true;
+  }
+
+  /** Throws `offset_out_of_range` for what lies before the first message or beyond the end. */
+  requireInRange(): void {
+    const { offset, partition: { label, startOffset, machine: { endOffset } } } = this;
+    if (offset >= startOffset && offset <= endOffset) return;
+    throw new TrilogError(
+      "offset_out_of_range",
+      `Cannot fetch from ${label} at offset ${offset}: it goes from ${startOffset} to ${endOffset}`,
+    );
+  }
+
+  /** A failure of one partition leaves the others of a fetch alone. */
+  attempt(act: () => void): void {
+    try {
+      if (this.failure === null) act();
+    } catch (thrown) {
+      this.failure = thrown;
+    }
   }
 
   /**
@@ -217,6 +265,17 @@ export class Gathering {
     }
     return true;
   }
+}
+
+/** The batch that holds `offset`, or the first behind it; undefined where this disk has none. */
+export function batchAt(
+  partition: ServedPartition,
+  offset: number,
+  reads?: Reads,
+): Uint8Array | undefined {
+  const gathering = new Gathering(partition, offset, 1, reads);
+  gathering.readOn();
+  return gathering.batches[0];
 }
 
 /**
@@ -265,14 +324,11 @@ function emptied(batch: Uint8Array): Uint8Array {
 export function firstMessageFrom(partition: ServedPartition, offset: number): number {
   const { machine } = partition;
   for (let next = offset; next < machine.stableOffset;) {
-    const gathering = new Gathering(partition, next, 1);
-    gathering.readOn();
-    for (const batch of gathering.batches) {
-      partition.budget.take(mostRecordBytes(batch));
-      for (const record of recordsAsStored(batch)) if (record.offset >= next) return record.offset;
-    }
-    if (gathering.nextOffset === next) throw unwritten(partition, "read", next);
-    next = gathering.nextOffset;
+    const batch = batchAt(partition, next);
+    if (batch === undefined) throw unwritten(partition, "read", next);
+    partition.budget.take(mostRecordBytes(batch));
+    for (const record of recordsAsStored(batch)) if (record.offset >= next) return record.offset;
+    next = endOffsetOf(batch);
   }
   return Math.max(offset, machine.stableOffset);
 }
@@ -281,15 +337,4 @@ export function firstMessageFrom(partition: ServedPartition, offset: number): nu
 export function unwritten({ label }: ServedPartition, act: string, offset: number): TrilogError {
   const state = `the messages from offset ${offset} on are not on this disk yet`;
   return new TrilogError("unavailable", `Cannot ${act} ${label}: ${state}`);
-}
-
-/** Throws `offset_out_of_range` for what lies before the first message or beyond the end. */
-export function requireInRange(partition: ServedPartition, offset: number): void {
-  const { startOffset, machine: { endOffset } } = partition;
-  if (offset >= startOffset && offset <= endOffset) return;
-  throw new TrilogError(
-    "offset_out_of_range",
-    `Cannot fetch from ${partition.label} at offset ${offset}: it goes from ${startOffset} to ` +
-      `${endOffset}`,
-  );
 }

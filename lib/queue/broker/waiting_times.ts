@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { readBatchHeader } from "../batch/batch_header.ts";
-import { Gathering } from "./fetching.ts";
+import { batchAt } from "./fetching.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
 /** Batches that are read for one answer: groups may be many. */
@@ -34,10 +34,9 @@ export class WaitingTimes {
     if (this.readsLeft === 0) return null;
     this.readsLeft -= 1;
     try {
-      const part = new Gathering(partition, offset, 1);
-      part.readOn();
-      if (part.batches.length === 0) return null;
-      const sinceMs = readBatchHeader(part.batches[0]).maxTimestampMs;
+      const batch = batchAt(partition, offset);
+      if (batch === undefined) return null;
+      const sinceMs = readBatchHeader(batch).maxTimestampMs;
       this.read.set(partition, { offset, sinceMs });
       return sinceMs;
     } catch {

@@ -3,11 +3,8 @@
  * fetch that finds too little waits until there is more in any of its partitions.
  */
 
-import { sleep } from "../../base/clock.ts";
-import { TurnBudget } from "../../base/turn_budget.ts";
 import { emptyBatch } from "../batch/empty_batch.ts";
-import { Gathering, type Reads, requireInRange } from "../broker/fetching.ts";
-import type { ServedPartition } from "../broker/served_partition.ts";
+import { Fetching, Gathering, mayLag, type Reads } from "../broker/fetching.ts";
 import { type Handler, type RequestContext, requireRight } from "./dispatcher.ts";
 import { kafkaError, readingErrorOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
@@ -17,28 +14,19 @@ import { nameOf, requirePartition } from "./producing.ts";
 import type { NamedTopic } from "./topic_ids.ts";
 import type { UnreadAnswers } from "./unread_answers.ts";
 
-/** Longest wait; a client that wants more asks again. */
-const LONGEST_WAIT_MS = 60_000;
-
 type Request = KafkaRequest<"Fetch">;
 type PartitionRequest = Request["topics"][number]["partitions"][number];
 type PartitionResponse = KafkaResponse<"Fetch">["responses"][number]["partitions"][number];
 
-/** A partition that can be read. */
-interface Reading {
-  readonly partition: ServedPartition;
-  readonly gathering: Gathering;
-}
-
 /** A partition that is wanted: what can be read there, or the code of the failure. */
 interface Wanted {
   readonly request: PartitionRequest;
-  outcome: Reading | number;
+  readonly outcome: Gathering | number;
 }
 
 export function fetchHandler(host: KafkaHost, unread: UnreadAnswers): Handler<"Fetch"> {
-  // One message may wake thousands of clients.
-  const budget = new TurnBudget(host.clock);
+  // A connection has one fetch at a time, so the limit of connections bounds those that wait.
+  const fetching = new Fetching(host.clock, Infinity);
   return async (request, context) => {
     // Sessions are not kept: the client is to name all its partitions each time (KIP-227). One that only
     // begins or ends a session, or has none, names them.
@@ -67,14 +55,10 @@ export function fetchHandler(host: KafkaHost, unread: UnreadAnswers): Handler<"F
         }), signal),
       };
     }, signal);
-    await gather(
-      host,
-      budget,
-      request,
-      maxBytes,
-      topics.flatMap(({ partitions }) => partitions),
-      signal,
-    );
+    const outcomes = topics.flatMap(({ partitions }) => partitions.map(({ outcome }) => outcome));
+    const readable = outcomes.filter((outcome) => typeof outcome !== "number");
+    const maxWaitMs = readable.length < outcomes.length ? 0 : request.maxWaitMs;
+    await fetching.gather(readable, { ...request, maxBytes, maxWaitMs }, () => signal);
     return {
       responses: topics.map(({ topic, topicId, partitions }) => {
         const name = partitions.flatMap(({ outcome }) =>
@@ -107,88 +91,12 @@ async function open(
   { partition: index, fetchOffset, partitionMaxBytes }: PartitionRequest,
   maxBytes: number,
   reads: Reads,
-): Promise<Reading> {
+): Promise<Gathering> {
   const topic = nameOf(host, named, index);
   requireRight(context, "consume", topic);
   const partition = requirePartition(host, topic, index);
-  partition.requireLeader("fetch from");
-  // The commit index of a new leader may still be below that of its predecessor. A client would then
-  // get too low an end, or start again because its offset is beyond it.
-  const { replica, machine } = partition;
-  if (fetchOffset > machine.endOffset || !replica.divergence.mayShow) await replica.readBarrier();
-  requireInRange(partition, fetchOffset);
-  const mostBytes = Math.min(partitionMaxBytes, maxBytes);
-  return { partition, gathering: new Gathering(partition, fetchOffset, mostBytes, reads) };
-}
-
-/** Reads until there are `minBytes`, a partition has failed, or the time is over. */
-async function gather(
-  { clock }: KafkaHost,
-  budget: TurnBudget,
-  { maxWaitMs, minBytes }: Request,
-  mostBytes: number,
-  wanted: readonly Wanted[],
-  signal: AbortSignal,
-): Promise<void> {
-  const endMs = clock.monotonicMs() + Math.min(maxWaitMs, LONGEST_WAIT_MS);
-  for (;;) {
-    if (budget.isSpent) await budget.room();
-    const bytes = readOn(wanted, mostBytes);
-    budget.take(bytes);
-    const enough = bytes >= Math.min(minBytes, mostBytes);
-    const failed = wanted.some(({ outcome }) => typeof outcome === "number");
-    const leftMs = endMs - clock.monotonicMs();
-    if (enough || failed || leftMs <= 0 || signal.aborted) break;
-    if (wanted.length > 0) await waitForMore(wanted, leftMs, signal);
-    else await sleep(clock, leftMs);
-  }
-  const restarted = wanted.filter(restart);
-  if (restarted.length > 0) budget.take(readOn(wanted, mostBytes));
-}
-
-/** Whether batches were released during a wait, and are to be read again. */
-function restart(one: Wanted): boolean {
-  if (typeof one.outcome === "number") return false;
-  try {
-    return one.outcome.gathering.restart();
-  } catch (thrown) {
-    one.outcome = readingErrorOf(thrown);
-    return false;
-  }
-}
-
-/** Takes in what there is now; returns the bytes of all partitions. */
-function readOn(wanted: readonly Wanted[], mostBytes: number): number {
-  let bytes = 0;
-  for (const one of wanted) {
-    if (typeof one.outcome === "number") continue;
-    const { partition, gathering } = one.outcome;
-    try {
-      partition.requireLeader("fetch from");
-      if (bytes < mostBytes && partition.replica.divergence.mayShow) gathering.readOn();
-      bytes += gathering.bytes;
-    } catch (thrown) {
-      one.outcome = readingErrorOf(thrown);
-    }
-  }
-  return bytes;
-}
-
-/** Resolves when one of the partitions has grown or changed its leader, or the time is over. */
-async function waitForMore(
-  wanted: readonly Wanted[],
-  longestMs: number,
-  signal: AbortSignal,
-): Promise<void> {
-  const woken = new AbortController();
-  const anyEnd = AbortSignal.any([signal, woken.signal]);
-  const waits = wanted.flatMap(({ outcome }) => {
-    if (typeof outcome === "number") return [];
-    outcome.gathering.release();
-    return [outcome.partition.waitUntil(() => outcome.gathering.hasMore, longestMs, anyEnd)];
-  });
-  await Promise.race(waits);
-  woken.abort();
+  if (mayLag(partition, fetchOffset)) await partition.replica.readBarrier();
+  return new Gathering(partition, fetchOffset, Math.min(partitionMaxBytes, maxBytes), reads);
 }
 
 function respond(
@@ -196,17 +104,12 @@ function respond(
   { clientId, peer }: RequestContext,
 ): PartitionResponse {
   const { partition: partitionIndex, fetchOffset } = request;
-  if (typeof outcome === "number") {
-    return {
-      partitionIndex,
-      errorCode: outcome,
-      highWatermark: -1,
-      lastStableOffset: -1,
-      records: [],
-    };
+  if (typeof outcome === "number" || outcome.failure !== null) {
+    const errorCode = typeof outcome === "number" ? outcome : readingErrorOf(outcome.failure);
+    return { partitionIndex, errorCode, highWatermark: -1, lastStableOffset: -1, records: [] };
   }
-  const { partition: { startOffset, machine, replica, trace }, gathering } = outcome;
-  trace.fetched(fetchOffset, gathering.nextOffset, clientId ?? "", peer.host);
+  const { partition: { startOffset, machine, replica, trace }, nextOffset, batches } = outcome;
+  trace.fetched(fetchOffset, nextOffset, clientId ?? "", peer.host);
   const { endOffset } = machine;
   return {
     partitionIndex,
@@ -216,7 +119,7 @@ function respond(
     logStartOffset: startOffset,
     records: isGap(outcome, fetchOffset)
       ? [emptyBatch(fetchOffset, endOffset, replica.raft.term)]
-      : gathering.batches,
+      : batches,
   };
 }
 
@@ -224,8 +127,8 @@ function respond(
  * Whether no message lies between `offset` and the end, because a recovery with loss has left these
  * offsets out. A client that reads to the end must get there.
  */
-function isGap({ partition, gathering }: Reading, offset: number): boolean {
+function isGap({ partition, bytes }: Gathering, offset: number): boolean {
   const { startOffset, machine, replica } = partition;
-  if (gathering.bytes > 0 || !replica.divergence.mayShow) return false;
+  if (bytes > 0 || !replica.divergence.mayShow) return false;
   return startOffset <= offset && offset < machine.endOffset && machine.locate(offset) === null;
 }

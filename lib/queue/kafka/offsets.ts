@@ -2,7 +2,7 @@
 
 import { firstPlace } from "../../base/binary_search.ts";
 import { recordsOf } from "../batch/batch_reader.ts";
-import { Gathering, type Reads } from "../broker/fetching.ts";
+import { batchAt, type Reads } from "../broker/fetching.ts";
 import { listOffsets } from "../broker/offsets.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import { type Handler, type RequestContext, requireRight } from "./dispatcher.ts";
@@ -83,11 +83,9 @@ async function find(
 
 /** The producer's timestamp of the message at an offset; null at the end. */
 function timestampAt(partition: ServedPartition, offset: number, reads: Reads): number | null {
-  const gathering = new Gathering(partition, offset, 1, reads);
-  gathering.readOn();
-  for (const batch of gathering.batches) {
-    for (const record of recordsOf(batch)) if (record.offset === offset) return record.timestampMs;
-  }
+  const batch = batchAt(partition, offset, reads);
+  if (batch === undefined) return null;
+  for (const record of recordsOf(batch)) if (record.offset === offset) return record.timestampMs;
   return null;
 }
 
