@@ -14,6 +14,11 @@ export class KeyedMutex<Key = number> {
     return this.lines.size;
   }
 
+  /** Whether work of the key runs or waits. */
+  has(key: Key): boolean {
+    return this.lines.has(key);
+  }
+
   /** Runs when all earlier work of the key is done; rejects with `overloaded`. */
   async run<T>(key: Key, work: () => Promise<T>): Promise<T> {
     const line = this.lines.get(key) ?? { length: 0, last: Promise.resolve() };

@@ -41,9 +41,9 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "undecided-offset-told",
-    file: "lib/queue/broker/home_offsets.ts",
-    find: "undecided: home!.heldOffsets.has(groupId, group)",
-    put: "undecided: false",
+    file: "lib/queue/broker/homes.ts",
+    find: "undecided = kept !== null && heldOffsets.has(place.groupId, owners.group!)",
+    put: "undecided = kept !== null && !heldOffsets",
     breaks: "A member begins at an offset that an open transaction moves on: messages come twice.",
     killers: ["tests/queue/kafka/coordinator_test.ts"],
   },

@@ -59,9 +59,9 @@ export const nextRelease: readonly Patch[] = [
     put: '    case "commit_again":\n    case "commit":\n',
   },
   {
-    file: "lib/queue/broker/home_offsets.ts",
-    find: "positions.change({ place, command: encodeCommand(command), offsets: null })",
-    put: "positions.change({ place, offsets: null, command: encodeCommand(" +
-      'replica.level >= 3 && command.kind === "commit" ? { ...command, kind: "commit_again" } : command) })',
+    file: "lib/queue/broker/homes.ts",
+    find: "move(led.positions, place, command)",
+    put: 'move(led.positions, place, home.replica.level >= 3 && command.kind === "commit" ? ' +
+      '{ ...command, kind: "commit_again" } : command)',
   },
 ];

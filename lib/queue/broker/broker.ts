@@ -11,14 +11,13 @@ import { FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
 import { every } from "../../base/periodic.ts";
+import type { PartitionRequest } from "../client/access.ts";
 import { Client } from "../client/client.ts";
 import type { Managers } from "../client/managers.ts";
 import {
   advanceMethod,
   type Assignments,
-  claimMethod,
   closeTransactionsMethod,
-  commitMethod,
   committedOffsetMethod,
   compactedMethod,
   consumerPositionMethod,
@@ -28,8 +27,6 @@ import {
   HOMES,
   HOMES_SINCE,
   HOMES_TOPIC,
-  keepOffsetMethod,
-  keptOffsetMethod,
   keptPositionsMethod,
   type KnownLeader,
   leadersMethod,
@@ -58,7 +55,7 @@ import { consumerPosition, deleteConsumer, dequeue } from "./consuming.ts";
 import { fetchFor } from "./earlier_clients.ts";
 import { Fetching } from "./fetching.ts";
 import { FinishedMessages } from "./finished_messages.ts";
-import { claim, commit, keepOffset, keptOffset, type OffsetHandler } from "./group_offsets.ts";
+import { offsetMethods } from "./group_offsets.ts";
 import { Homes } from "./homes.ts";
 import { Hosting } from "./hosting.ts";
 import { LatestAssignments } from "./latest_assignments.ts";
@@ -127,7 +124,7 @@ export class Broker {
       requireKnownState,
       wantedLevel: () => this.positions.partitionLevel,
     }, "broker");
-    const { directory, host, caller } = this.process;
+    const { directory, host, caller, rpc } = this.process;
     disk.begin(directory);
     this.hosting = new Hosting({
       ...options,
@@ -154,7 +151,7 @@ export class Broker {
     const { managers } = queue;
     const home = (groupId: string, epoch: number) => this.hosted(groupId, epoch, true);
     const homes = () => Array.from({ length: HOMES }, (_, at) => this.served(HOMES_TOPIC, at));
-    this.homes = new Homes({ clock, logger, access, queue, homes, home });
+    this.homes = new Homes({ clock, logger, access, queue, homes, home, rpc });
     this.positions = new Positions(queue, () => this.level);
     this.users = options.access !== undefined
       ? null
@@ -311,10 +308,12 @@ export class Broker {
     this.handle(listOffsetsMethod, "consume", (...asked) => listOffsets(asked[0], asked[1]));
     this.handle(lostOffsetsMethod, "consume", lostOffsets);
     this.handle(compactedMethod, "consume", compacted);
-    this.handleOffsets(claimMethod, claim);
-    this.handleOffsets(commitMethod, commit);
-    this.handleOffsets(keepOffsetMethod, keepOffset);
-    this.handleOffsets(keptOffsetMethod, keptOffset);
+    for (const { method, handler } of offsetMethods.values()) {
+      this.handlePositions(
+        method,
+        (partition, request) => handler(this.positions.in(partition), request),
+      );
+    }
     this.handlePositions(consumerPositionMethod, consumerPosition);
     this.handlePositions(deleteConsumerMethod, deleteConsumer);
     this.handlePositions(committedOffsetMethod, committedOffset);
@@ -341,7 +340,7 @@ export class Broker {
       return {};
     }, "peers");
     serve(rpc, leadersMethod, ({ groups }) => ({ leaders: this.knownLeaders(groups) }));
-    this.homes.serve(rpc);
+    this.homes.serve();
     const costly = new CostlyAnswers(this.clock);
     serve(rpc, metricsMethod, async (_, call) => {
       await costly.turn(call);
@@ -387,7 +386,7 @@ export class Broker {
    * Serves a method of one partition, which the request names by group and epoch, for callers that
    * have the right for its topic.
    */
-  private handle<Request extends { readonly groupId: string; readonly epoch: number }, Answer>(
+  private handle<Request extends PartitionRequest, Answer>(
     method: Method<Request, Answer>,
     right: Right,
     run: (partition: ServedPartition, request: Request, call: Call) => Promise<Answer>,
@@ -407,27 +406,11 @@ export class Broker {
     });
   }
 
-  private handlePositions<
-    Request extends { readonly groupId: string; readonly epoch: number },
-    Answer,
-  >(
+  private handlePositions<Request extends PartitionRequest, Answer>(
     method: Method<Request, Answer>,
     run: PositionHandler<Method<Request, Answer>>,
   ): void {
     this.handle(method, "consume", (partition, request) => run(partition, request, this.positions));
-  }
-
-  private handleOffsets<
-    Request extends { readonly groupId: string; readonly epoch: number },
-    Answer,
-  >(
-    method: Method<Request, Answer>,
-    run: OffsetHandler<Method<Request, Answer>>,
-  ): void {
-    this.handlePositions(
-      method,
-      (partition, request, positions) => run(positions.in(partition), request),
-    );
   }
 
   /**

@@ -22,17 +22,11 @@ import { readBatchHeader } from "../batch/batch_header.ts";
 import { endOffsetOf, recordsAsStored, type StoredRecord } from "../batch/batch_reader.ts";
 import { KeyMap } from "../batch/key_map.ts";
 import type { Entry } from "../../consensus/raft/types.ts";
-import {
-  boundsAnswer,
-  type CommandOf,
-  decodeCommand,
-  encodeCommand,
-  isBatch,
-} from "../partition/commands.ts";
+import { type CommandOf, decodeCommand, encodeCommand, isBatch } from "../partition/commands.ts";
 import { LiveBatches, type Placed, type Source } from "../partition/live_batches.ts";
 import type { CompactionSettings } from "../protocol/mod.ts";
 import { holding, isAborted, stored, unwritten } from "./fetching.ts";
-import type { ServedPartition } from "./served_partition.ts";
+import { changeBounds, type ServedPartition } from "./served_partition.ts";
 
 /** Level from which on batches can be placed. */
 export const COMPACTED_SINCE = 2;
@@ -237,8 +231,7 @@ class Round {
 
   private async place(placed: Placed, ended: CommandOf<"place">["ended"]): Promise<void> {
     this.requireTerm();
-    const command = encodeCommand({ kind: "place", ...placed, ended });
-    boundsAnswer.decode((await this.partition.replica.propose(command)).answer);
+    await changeBounds(this.partition, { kind: "place", ...placed, ended });
   }
 
   /** Another leader may have compacted meanwhile. */

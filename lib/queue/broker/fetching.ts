@@ -30,7 +30,12 @@ const LONGEST_WAIT_MS = 60_000;
 /** Most bytes of batches in one answer: with one more batch it still fits a frame. */
 const MOST_BYTES = limits.peerFrameBytes / 2;
 
-type Wish = Pick<FetchRequest, "minBytes" | "maxBytes" | "maxWaitMs">;
+interface Wish extends Pick<FetchRequest, "minBytes" | "maxBytes" | "maxWaitMs"> {
+  /** Asked for only if the fetch has to wait; it ends the wait. */
+  readonly signal: () => AbortSignal;
+  /** Without it a partition is passed over while its leader may not show what it has. */
+  readonly afterWait?: () => Promise<unknown> | null;
+}
 
 export class Fetching {
   /** Fetches that wait for messages. */
@@ -41,7 +46,6 @@ export class Fetching {
     this.budget = new TurnBudget(clock);
   }
 
-  /** `signal` is asked for only if the fetch has to wait; it ends the wait. */
   async fetch(
     partition: ServedPartition,
     request: FetchRequest,
@@ -53,12 +57,12 @@ export class Fetching {
       await replica.readBarrier();
     }
     const gathering = new Gathering(partition, request.offset, request.maxBytes);
-    await this.gather([gathering], { ...request, maxBytes: gathering.maxBytes }, signal);
+    // It may have been elected again during a wait.
+    const afterWait = () => mayLag(partition, request.offset) ? replica.readBarrier() : null;
+    await this.gather([gathering], { ...request, maxBytes: gathering.maxBytes, signal, afterWait });
     if (gathering.failure !== null) throw gathering.failure;
     // More may have come since the last look. Nothing in the answer means that there is nothing.
     if (gathering.bytes === 0) {
-      // It may have been elected again meanwhile.
-      if (mayLag(partition, request.offset)) await replica.readBarrier();
       gathering.readOn();
       this.budget.take(gathering.bytes);
     }
@@ -73,22 +77,23 @@ export class Fetching {
   }
 
   /** Reads until there are `minBytes` in all, a partition has failed, or the time is over. */
-  async gather(all: readonly Gathering[], wish: Wish, signal: () => AbortSignal): Promise<void> {
+  async gather(all: readonly Gathering[], wish: Wish): Promise<void> {
     const { clock, budget } = this;
     const endMs = clock.monotonicMs() + Math.min(wish.maxWaitMs, LONGEST_WAIT_MS);
     let waits = false;
     try {
       for (;;) {
         // A message may wake thousands.
-        if (budget.isSpent) await this.waitForRoom(signal());
-        if (!waits) { for (const one of all) one.attempt(() => one.requireInRange()); }
+        if (budget.isSpent) await this.waitForRoom(wish);
+        if (!waits) all.forEach((one) => one.attempt(() => one.requireInRange()));
         const isEnough = this.readOn(all, wish) >= Math.min(wish.minBytes, wish.maxBytes);
         const hasFailed = all.some(({ failure }) => failure !== null);
         const leftMs = endMs - clock.monotonicMs();
-        if (isEnough || hasFailed || leftMs <= 0 || signal().aborted) break;
+        if (isEnough || hasFailed || leftMs <= 0 || wish.signal().aborted) break;
         if (!waits) this.takePlace(all);
         waits = true;
-        await waitForMore(clock, all, leftMs, signal());
+        await waitForMore(clock, all, leftMs, wish.signal());
+        await wish.afterWait?.();
       }
     } finally {
       if (waits) this.waiting -= 1;
@@ -112,9 +117,10 @@ export class Fetching {
     return bytes;
   }
 
-  private async waitForRoom(signal: AbortSignal): Promise<void> {
+  private async waitForRoom({ signal, afterWait }: Wish): Promise<void> {
     await this.budget.room();
-    if (signal.aborted) throw new TrilogError("cancelled", "Cannot fetch: the caller has gone");
+    if (signal().aborted) throw new TrilogError("cancelled", "Cannot fetch: the caller has gone");
+    await afterWait?.();
   }
 
   private takePlace([first]: readonly Gathering[]): void {

@@ -3,7 +3,7 @@
  * at least one has. A home of groups that does not answer keeps it.
  */
 
-import { toTrilogError } from "../../base/errors.ts";
+import { Chores } from "../../base/chores.ts";
 import type { Logger } from "../../base/logger.ts";
 import { encodeCommand } from "../partition/commands.ts";
 import type { Positions } from "./positions.ts";
@@ -14,25 +14,22 @@ import type { ServedPartition } from "./served_partition.ts";
 const RETAINED_BYTES = 32 * 1024 * 1024;
 
 export class FinishedMessages {
-  private readonly asking = new WeakSet<ServedPartition>();
+  private readonly asking: Chores;
 
   constructor(
     private readonly positions: Pick<Positions, "finishedIn">,
     private readonly logger: Logger,
-  ) {}
+  ) {
+    this.asking = new Chores(logger, "could not drop finished messages");
+  }
 
   /** Looks after one partition of such a topic, after its retention. */
   lookAfter(partition: ServedPartition): void {
     const { replica, machine } = partition;
     replica.store.segmentSize.retainedBytes ||= RETAINED_BYTES;
     // What a compaction has appended again is the state of a table: nobody is done with it.
-    const mayDrop = replica.isLeader && !this.asking.has(partition) && machine.places.isEmpty;
-    if (!mayDrop || endsOf(partition).length === 0) return;
-    this.asking.add(partition);
-    this.drop(partition).catch((thrown) => {
-      const reason = toTrilogError(thrown).message;
-      this.logger.debug("could not drop finished messages", { reason });
-    }).finally(() => this.asking.delete(partition));
+    const mayDrop = replica.isLeader && machine.places.isEmpty && endsOf(partition).length > 0;
+    if (mayDrop) this.asking.begin(() => this.drop(partition), partition);
   }
 
   private async drop(partition: ServedPartition): Promise<void> {

@@ -7,6 +7,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
+import type { PartitionRequest } from "../client/access.ts";
 import {
   type AnswerOf,
   claimMethod,
@@ -106,20 +107,21 @@ async function run(kept: GroupOffsets, command: PositionCommand): Promise<GroupR
   return groupAnswer.decode(await kept.change(command));
 }
 
-type Answering = (kept: GroupOffsets, request: Packable) => Promise<Packable>;
-
+/** A method with its handler. */
 function answering<Request, Answer>(
   method: Method<Request, Answer>,
   handler: (kept: GroupOffsets, request: Request) => Promise<Answer>,
-): readonly [string, Answering] {
-  return [
-    method.name,
-    async (kept, request) =>
-      method.answer.encode(await handler(kept, method.request.decode(request, method.name))),
-  ];
+) {
+  const erased = { method, handler } as unknown as Answering;
+  return [method.name, erased] as const;
 }
 
-/** What a home answers in place of partitions, by the names of their methods. */
+interface Answering {
+  readonly method: Method<PartitionRequest, unknown>;
+  readonly handler: OffsetHandler<Answering["method"]>;
+}
+
+/** What partitions answer, and homes in their place, by name. */
 export const offsetMethods: ReadonlyMap<string, Answering> = new Map([
   answering(claimMethod, claim),
   answering(commitMethod, commit),

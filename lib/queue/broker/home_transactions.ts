@@ -1,21 +1,18 @@
-/** Transactions at the homes that this broker leads: who may ask for what, and the way to all others. */
+/** Transactions at the homes that this broker leads: who may ask for what. */
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
-import { type Access, CLUSTER } from "../access/access.ts";
+import { type Access, CLUSTER, type Principal } from "../access/access.ts";
 import { speaking } from "../access/delegation.ts";
+import type { PartitionRequest } from "../client/access.ts";
 import type { Client } from "../client/client.ts";
-import { askHome, homeOf } from "../client/homes.ts";
-import type { PositionKeeper } from "../groups/position_keeper.ts";
-import { TransactionKeeper } from "../groups/transaction_keeper.ts";
+import { homeOf } from "../client/homes.ts";
+import type { TransactionKeeper } from "../groups/transaction_keeper.ts";
 import type { Transaction } from "../groups/transactions.ts";
 import type { Reach } from "../protocol/calls.ts";
 import {
-  type Asker,
   beginProducerMethod,
-  closeTransactionsMethod,
   endTransactionMethod,
-  HOMES,
   HOMES_TOPIC,
   keepOffsetsMethod,
   LONGEST_TRANSACTION_MS,
@@ -28,16 +25,11 @@ import {
 } from "../protocol/mod.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
-interface HomeRequest {
-  readonly groupId: string;
-  readonly epoch: number;
-}
-
 export interface TransactionOptions {
   readonly access: Access;
   readonly queue: Client;
   /** Serves a method of the homes that are led here. */
-  readonly handle: <Request extends HomeRequest, Answer>(
+  readonly handle: <Request extends PartitionRequest, Answer>(
     method: Method<Request, Answer>,
     run: (home: ServedPartition, request: Request, call: Call) => Promise<Answer>,
     reach?: Reach,
@@ -46,17 +38,15 @@ export interface TransactionOptions {
   readonly keeperOf: (home: ServedPartition) => Promise<TransactionKeeper>;
 }
 
-const REQUEST_MS = 2_500;
 const MOST_ID_CHARACTERS = 1_000;
 
-export function serveTransactions(options: TransactionOptions): void {
-  const { access, queue, handle, keeperOf } = options;
+export function serveTransactions({ access, queue, handle, keeperOf }: TransactionOptions): void {
   handle(beginProducerMethod, async (home, { asker, id, timeoutMs, former }, call) => {
     const { principal } = speaking(call, asker, beginProducerMethod.name);
     access.authorizeSomewhere(principal, "produce");
     requireUsable(id, timeoutMs);
     const keeper = await keeperOf(home);
-    requireOwn(options, home, id, call, asker);
+    requireOwn(access, home, id, principal);
     const user = principal.kind === "user" ? principal.name : "";
     return await keeper.begin({ id, user, timeoutMs, former });
   });
@@ -66,7 +56,7 @@ export function serveTransactions(options: TransactionOptions): void {
     access.authorizeSomewhere(principal, "produce");
     for (const { topic } of partitions) access.authorize(principal, "produce", topic);
     const keeper = await keeperOf(home);
-    requireOwn(options, home, id, call, request.asker);
+    requireOwn(access, home, id, principal);
     const homes = [...new Set(groups.map(homeOf))];
     const wanted = [
       ...partitions,
@@ -82,7 +72,7 @@ export function serveTransactions(options: TransactionOptions): void {
     const { principal } = speaking(call, request.asker, endTransactionMethod.name);
     access.authorizeSomewhere(principal, "produce");
     const keeper = await keeperOf(home);
-    requireOwn(options, home, id, call, request.asker);
+    requireOwn(access, home, id, principal);
     requireWaiting(call);
     return await keeper.end({ id, producerId, producerEpoch, commit }, renew);
   });
@@ -97,9 +87,8 @@ export function serveTransactions(options: TransactionOptions): void {
     const { transactions } = home.home!;
     const one = id === null ? undefined : transactions.get(id);
     const wanted = id === null ? [...transactions.all()] : one === undefined ? [] : [one];
-    const ids = wanted
-      .filter(({ id }) => isOwn(options, home, id, call, asker));
-    return { ids: ids.map(shown) };
+    const { principal } = speaking(call, asker, transactionalIdsMethod.name);
+    return { ids: wanted.filter(({ id }) => isOwn(access, home, id, principal)).map(shown) };
   });
   handle(takesPartMethod, async (home, { place, ...producer }) => {
     await keeperOf(home);
@@ -109,40 +98,6 @@ export function serveTransactions(options: TransactionOptions): void {
     const ended = home.home!.transactions.outcomeIn(producer, place.groupId, latest);
     return { open: ended === null, ended };
   }, "peers");
-}
-
-/** The coordinator of one leadership of a home. */
-export function newTransactionKeeper({ home, term, isOver, positions, queue }: {
-  readonly home: ServedPartition;
-  readonly term: number;
-  readonly isOver: () => boolean;
-  readonly positions: PositionKeeper;
-  readonly queue: Client;
-}): TransactionKeeper {
-  const { groupId, topic, partition, replica } = home;
-  const deadlineMs = REQUEST_MS;
-  return new TransactionKeeper({
-    clock: queue.clock,
-    random: queue.random,
-    machine: home.home!,
-    home: partition,
-    term,
-    isOver,
-    stampMs: () => replica.stampMs(),
-    propose: (command) => replica.propose(command),
-    know: (place) => positions.know(place),
-    close: (place, ended) => {
-      const bounds = { deadlineMs, pin: { groupId: place.groupId } };
-      const { topic, partition } = place;
-      return queue.partitionRequest(topic, partition, closeTransactionsMethod, { ended }, bounds);
-    },
-    async outcomeOf(producer) {
-      const request = { ...producer, place: { topic, partition, groupId } };
-      const coordinator = producer.producerId % HOMES;
-      const bounds = { deadlineMs };
-      return (await askHome(queue, coordinator, takesPartMethod, request, bounds, [])).ended;
-    },
-  });
 }
 
 async function placeOf(
@@ -173,26 +128,13 @@ function requireWaiting({ signal }: Call): void {
 }
 
 /** An id belongs to the user who used it first. */
-function requireOwn(
-  options: Pick<TransactionOptions, "access">,
-  home: ServedPartition,
-  id: string,
-  call: Call,
-  asker: Asker | null,
-): void {
-  if (isOwn(options, home, id, call, asker)) return;
+function requireOwn(access: Access, home: ServedPartition, id: string, principal: Principal): void {
+  if (isOwn(access, home, id, principal)) return;
   const state = "it is another user's; take another one";
   throw new TrilogError("not_authorized", `Cannot use transactional id ${id}: ${state}`);
 }
 
-function isOwn(
-  { access }: Pick<TransactionOptions, "access">,
-  { home }: ServedPartition,
-  id: string,
-  call: Call,
-  asker: Asker | null,
-): boolean {
-  const { principal } = speaking(call, asker, "");
+function isOwn(access: Access, { home }: ServedPartition, id: string, principal: Principal) {
   const user = home!.transactions.get(id)?.user || null;
   if (user === null || (principal.kind === "user" && principal.name === user)) return true;
   return access.allows(principal, "admin", CLUSTER);

@@ -11,16 +11,21 @@ import { every } from "../../base/periodic.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { Access } from "../access/access.ts";
 import { speaking } from "../access/delegation.ts";
+import type { PartitionRequest } from "../client/access.ts";
 import type { Client } from "../client/client.ts";
 import { Coordinator } from "../groups/coordinator.ts";
+import type { GroupMachine } from "../groups/machine.ts";
 import { MemberKeeper } from "../groups/member_keeper.ts";
 import { PositionKeeper } from "../groups/position_keeper.ts";
-import type { TransactionKeeper } from "../groups/transaction_keeper.ts";
+import { TransactionKeeper } from "../groups/transaction_keeper.ts";
 import { AUDITED } from "../members/context.ts";
 import { workFamilies } from "../groups/work_metrics.ts";
-import { maySet } from "../groups/work_rules.ts";
+import { maySet, requireNoWork } from "../groups/work_rules.ts";
+import { positionIn } from "../partition/positions.ts";
 import {
+  type AnswerOf,
   changePositionsMethod,
+  closeTransactionsMethod,
   deadJobsMethod,
   deleteWorkMethod,
   describeWorkMethod,
@@ -35,6 +40,7 @@ import {
   type Place,
   positionMethod,
   positionsMethod,
+  type RequestOf,
   resetWorkMethod,
   restoreLaneMethod,
   saveLaneMethod,
@@ -43,11 +49,11 @@ import {
   type WorkRequest,
 } from "../protocol/mod.ts";
 import { type Handlers, type Reach, serve } from "../protocol/calls.ts";
-import { encodeCommand, type PositionCommand } from "../partition/commands.ts";
-import { offsetMethods } from "./group_offsets.ts";
-import { offsetsIn } from "./home_offsets.ts";
+import { encodeCommand, groupAnswer, type PositionCommand } from "../partition/commands.ts";
+import { type GroupOffsets, offsetMethods } from "./group_offsets.ts";
+import { takesPart } from "./participation.ts";
 import type { KeptTables } from "./positions.ts";
-import { newTransactionKeeper, serveTransactions } from "./home_transactions.ts";
+import { serveTransactions } from "./home_transactions.ts";
 import { QueueMessages } from "./queue_messages.ts";
 import { resetWork, restoreLane, savedLaneOf } from "./saved_work.ts";
 import type { ServedPartition } from "./served_partition.ts";
@@ -58,6 +64,7 @@ export interface HomesOptions {
   readonly logger: Logger;
   readonly access: Access;
   readonly queue: Client;
+  readonly rpc: Handlers<Call>;
   /** Those of which a replica is here. */
   readonly homes: () => Iterable<ServedPartition | undefined>;
   /** The home that a request names; throws `unknown_group`. */
@@ -65,6 +72,7 @@ export interface HomesOptions {
 }
 
 const REQUEST_MS = 5_000;
+const CLOSE_MS = 2_500;
 /** How often leaderships are looked at that have begun, or ended. */
 const LOOK_MS = 250;
 
@@ -86,10 +94,10 @@ export class Homes {
     this.looks = every(options.clock, LOOK_MS, () => this.look());
   }
 
-  serve(rpc: Handlers<Call>): void {
+  serve(): void {
     const { access, queue } = this.options;
-    this.serveWork(rpc);
-    this.handle(rpc, groupRequestMethod, (home, { method, request, asker }, call) => {
+    this.serveWork();
+    this.handle(groupRequestMethod, (home, { method, request, asker }, call) => {
       if (call.principal.kind !== "peer" && AUDITED.has(method)) {
         const state = "managers note it in the audit log, and have to be asked";
         throw new TrilogError("unauthorized", `Cannot ask for ${method}: ${state}`);
@@ -97,11 +105,11 @@ export class Homes {
       const made = speaking(call, asker, method);
       return this.leadership(home).then(({ members }) => members.answer(method, request, made));
     });
-    this.servePositions(rpc);
+    this.servePositions();
     serveTransactions({
       access,
       queue,
-      handle: (method, run, reach) => this.handle(rpc, method, run, reach),
+      handle: this.handle.bind(this),
       keeperOf: async (home) => (await this.leadership(home)).transactions,
     });
   }
@@ -112,49 +120,36 @@ export class Homes {
     await transactions.close(ended);
   }
 
-  private serveWork(rpc: Handlers<Call>): void {
+  private serveWork(): void {
     const { access } = this.options;
-    this.handle(rpc, workMethod, async (home, request, call) => {
+    this.handle(workMethod, async (home, request, call) => {
       for (const topic of request.topics) access.authorize(call.principal, "consume", topic);
       const coordinator = await this.coordinator(home);
       this.authorizeSettings(home, request, call);
       return await coordinator.work(request, call.from, () => call.signal.aborted);
     });
-    this.handle(rpc, describeWorkMethod, async (home, { group }, call) => {
-      const coordinator = await this.coordinator(home);
-      this.authorize(home, group, call);
-      return describedWork(this.options.clock, home, coordinator, group);
-    });
-    this.handle(rpc, traceJobMethod, async (home, request, call) => {
-      const coordinator = await this.coordinator(home);
-      this.authorize(home, request.group, call);
-      return tracedJob(home, coordinator, request);
-    });
-    this.handle(rpc, deadJobsMethod, async (home, { group, act }, call) => {
-      const coordinator = await this.coordinator(home);
-      this.authorize(home, group, call);
-      return { jobs: await coordinator.resolveDead(group, act) };
-    });
-    this.handle(rpc, deleteWorkMethod, async (home, { group }, call) => {
+    this.handleGroup(
+      describeWorkMethod,
+      (home, coordinator, { group }) => describedWork(this.options.clock, home, coordinator, group),
+    );
+    this.handleGroup(traceJobMethod, tracedJob);
+    this.handleGroup(deadJobsMethod, async (_, coordinator, { group, act }) => ({
+      jobs: await coordinator.resolveDead(group, act),
+    }));
+    this.handle(deleteWorkMethod, async (home, { group }, call) => {
       const coordinator = await this.coordinator(home);
       if (home.home!.group(group) === undefined) return { existed: false };
       this.authorize(home, group, call);
       return { existed: await coordinator.delete(group) };
     });
-    this.handle(rpc, resetWorkMethod, async (home, request, call) => {
-      const coordinator = await this.coordinator(home);
-      this.authorize(home, request.group, call);
+    this.handleGroup(resetWorkMethod, async (home, coordinator, request, call) => {
       for (const { topic } of request.places) access.authorize(call.principal, "consume", topic);
       coordinator.requireIdle("reset", request.group);
       await resetWork(home, request);
       return {};
     });
-    this.handle(rpc, saveLaneMethod, async (home, request, call) => {
-      await this.coordinator(home);
-      this.authorize(home, request.group, call);
-      return savedLaneOf(home, request);
-    });
-    this.handle(rpc, restoreLaneMethod, async (home, request, call) => {
+    this.handleGroup(saveLaneMethod, (home, _, request) => savedLaneOf(home, request));
+    this.handle(restoreLaneMethod, async (home, request, call) => {
       const { lane, settings: { deadLetters } } = request;
       access.authorize(call.principal, "consume", lane?.topic ?? "*");
       if (deadLetters) access.authorize(call.principal, "produce", deadLetters);
@@ -163,7 +158,7 @@ export class Homes {
       coordinator.wake();
       return {};
     });
-    this.handle(rpc, listWorkMethod, async (home, _, call) => {
+    this.handle(listWorkMethod, async (home, _, call) => {
       const coordinator = await this.coordinator(home);
       const groups = home.home!.list().map(({ name, lanes }) => ({
         group: name,
@@ -176,18 +171,19 @@ export class Homes {
     });
   }
 
-  private servePositions(rpc: Handlers<Call>): void {
-    this.handle(rpc, groupOffsetsMethod, async (home, { asks }, call) => {
+  private servePositions(): void {
+    this.handle(groupOffsetsMethod, async (home, { asks }, call) => {
       const led = await this.leadership(home);
       const answers = asks.map(async ({ place, method, request }) => {
         try {
           this.options.access.authorize(call.principal, "consume", place.topic);
-          const answer = offsetMethods.get(method);
-          if (answer !== undefined) {
-            const offsets = offsetsIn(home, led.positions, place);
-            return { answer: await answer(offsets, request), error: null };
+          const known = offsetMethods.get(method);
+          if (known === undefined) {
+            throw new TrilogError("unknown_method", `Cannot answer ${method}: no home knows it`);
           }
-          throw new TrilogError("unknown_method", `Cannot answer ${method}: no home knows it`);
+          const { handler, method: { request: asked, answer } } = known;
+          const found = await handler(offsetsIn(home, led, place), asked.decode(request, method));
+          return { answer: answer.encode(found), error: null };
         } catch (thrown) {
           return { answer: null, error: errorToWire(toTrilogError(thrown)) };
         }
@@ -195,30 +191,18 @@ export class Homes {
       return { answers: await Promise.all(answers) };
     });
     // For these other brokers have checked what their clients may do.
-    this.handle(rpc, changePositionsMethod, async (home, { changes }) => {
+    this.handle(changePositionsMethod, async (home, { changes }) => {
       const { positions } = await this.leadership(home);
       return { answers: await Promise.all(changes.map((change) => positions.change(change))) };
     }, "peers");
-    this.handle(rpc, positionMethod, async (home, { place, group, consumer }) => {
-      const { positions } = await this.leadership(home);
-      await positions.know(place);
-      await home.replica.readBarrier();
-      const { positions: all, heldOffsets } = home.home!;
-      const { groups, consumers } = all.get(place.groupId) ?? {};
-      const kept = group === null ? null : groups?.kept(group, 0) ?? null;
-      return {
-        kept: kept && { ...kept, undecided: heldOffsets.has(place.groupId, group!) },
-        next: consumer === null ? null : consumers?.next(consumer) ?? null,
-        turn: consumer === null ? 0 : consumers?.turn(consumer) ?? 0,
-      };
+    this.handle(positionMethod, async (home, request) => {
+      return await positionAt(home, await this.leadership(home), request);
     }, "peers");
-    this.handle(rpc, finishedMethod, async (home, { place }) => {
-      const { positions } = await this.leadership(home);
-      await positions.know(place);
-      await home.replica.readBarrier();
-      return { offset: home.home!.finishedIn(place.groupId) };
+    this.handle(finishedMethod, async (home, { place }) => {
+      const machine = await knowing(home, await this.leadership(home), place);
+      return { offset: machine.finishedIn(place.groupId) };
     }, "peers");
-    this.handle(rpc, positionsMethod, (home, { groupIds }) => {
+    this.handle(positionsMethod, (home, { groupIds }) => {
       home.requireLeader("ask");
       return Promise.resolve({ partitions: positionsIn(home.home!, groupIds) });
     }, "peers");
@@ -252,16 +236,10 @@ export class Homes {
     for (const [led, { term, positions }] of this.led) {
       if (!leadsIn(led, term)) continue;
       for (const { groups, consumers, ...place } of led.home!.positions.all()) {
-        const change = (command: PositionCommand) => ({
-          place,
-          command: encodeCommand(command),
-          offsets: null,
-        });
         yield {
           groups: groups.generations(),
           consumers: consumers.ids(),
-          change: (commands) =>
-            Promise.all(commands.map((command) => positions.change(change(command)))),
+          change: (commands) => Promise.all(commands.map((one) => move(positions, place, one))),
         };
       }
     }
@@ -294,16 +272,32 @@ export class Homes {
     }
   }
 
-  private handle<Request extends { readonly groupId: string; readonly epoch: number }, Answer>(
-    rpc: Handlers<Call>,
+  private handle<Request extends PartitionRequest, Answer>(
     method: Method<Request, Answer>,
     run: (home: ServedPartition, request: Request, call: Call) => Promise<Answer>,
     reach: Reach = "clients",
   ): void {
-    const { home } = this.options;
+    const { home, rpc } = this.options;
     const answer = (request: Request, call: Call) =>
       run(home(request.groupId, request.epoch), request, call);
     serve(rpc, method, answer, reach);
+  }
+
+  /** Serves a method about a work group, for those whom {@link authorize} lets pass. */
+  private handleGroup<Request extends PartitionRequest & { readonly group: string }, Answer>(
+    method: Method<Request, Answer>,
+    run: (
+      home: ServedPartition,
+      leads: Coordinator,
+      request: Request,
+      call: Call,
+    ) => Answer | Promise<Answer>,
+  ): void {
+    this.handle(method, async (home, request, call) => {
+      const coordinator = await this.coordinator(home);
+      this.authorize(home, request.group, call);
+      return await run(home, coordinator, request, call);
+    });
   }
 
   /** Throws unless the caller may consume all that the group works on, or where there is none. */
@@ -341,14 +335,7 @@ export class Homes {
     const present = this.led.get(home);
     if (present?.term === term) return present;
     if (present !== undefined) this.end(home);
-    const members = this.newMembers(home, term);
-    const positions = this.newKeeper(home, term);
-    const isOver = () => !leadsIn(home, term);
-    const { queue } = this.options;
-    const transactions = newTransactionKeeper({ home, term, isOver, positions, queue });
-    // Dead jobs are copied, and metrics shown, though no worker comes.
-    const work = home.home!.hasWork ? this.newCoordinator(home, term) : null;
-    const led = { term, positions, members, transactions, work };
+    const led = this.begin(home, term);
     this.led.set(home, led);
     return led;
   }
@@ -358,56 +345,59 @@ export class Homes {
     return led.work ??= this.newCoordinator(home, led.term);
   }
 
-  private newKeeper({ home, partition, replica }: ServedPartition, term: number): PositionKeeper {
-    return new PositionKeeper({
+  /** What all who decide in one leadership of a home work with. */
+  private contextOf(home: ServedPartition, term: number) {
+    const { replica } = home;
+    return {
       clock: this.options.clock,
-      machine: home!,
-      term,
-      propose: (command) => replica.propose(command),
-      kept: ({ topic, partition: number, groupId }) => {
-        const bounds = { deadlineMs: REQUEST_MS, pin: { groupId } };
-        const request = { home: partition };
-        return this.options.queue.partitionRequest(
-          topic,
-          number,
-          keptPositionsMethod,
-          request,
-          bounds,
-        );
-      },
-    });
-  }
-
-  private newMembers(home: ServedPartition, term: number): MemberKeeper {
-    const { clock, logger, access, queue } = this.options;
-    const { replica, partition, epoch } = home;
-    return new MemberKeeper({
-      clock,
-      logger,
+      logger: this.options.logger,
       machine: home.home!,
-      home: partition,
-      epoch,
+      home: home.partition,
       term,
       isOver: () => !leadsIn(home, term),
       stampMs: () => replica.stampMs(),
-      propose: (command) => replica.propose(command),
-      barrier: () => replica.readBarrier(),
+      propose: (command: Uint8Array) => replica.propose(command),
+    };
+  }
+
+  private begin(home: ServedPartition, term: number): Led {
+    const { access, queue } = this.options;
+    const context = this.contextOf(home, term);
+    const ask = <Request extends PartitionRequest, Answer>(
+      { topic, partition, groupId }: Place,
+      method: Method<Request, Answer>,
+      request: Omit<Request, keyof PartitionRequest>,
+      deadlineMs: number,
+    ) =>
+      queue.partitionRequest(topic, partition, method, request, { deadlineMs, pin: { groupId } });
+    const members = new MemberKeeper({
+      ...context,
+      epoch: home.epoch,
+      barrier: () => home.replica.readBarrier(),
       managers: queue.managers,
       requireConsume: (call, topic) => access.authorize(call.principal, "consume", topic),
     });
+    const positions = new PositionKeeper({
+      ...context,
+      kept: (place) => ask(place, keptPositionsMethod, { home: home.partition }, REQUEST_MS),
+    });
+    const transactions = new TransactionKeeper({
+      ...context,
+      random: queue.random,
+      know: (place) => positions.know(place),
+      close: (place, ended) => ask(place, closeTransactionsMethod, { ended }, CLOSE_MS),
+      outcomeOf: async (producer) => (await takesPart(queue, { ...producer, place: home })).ended,
+    });
+    // Dead jobs are copied, and metrics shown, though no worker comes.
+    const work = home.home!.hasWork ? this.newCoordinator(home, term) : null;
+    return { term, positions, members, transactions, work };
   }
 
   private newCoordinator(home: ServedPartition, term: number): Coordinator {
-    const { clock, logger } = this.options;
     const { replica } = home;
     return new Coordinator({
-      clock,
-      logger,
-      machine: home.home!,
+      ...this.contextOf(home, term),
       messages: new QueueMessages(this.options.queue),
-      term,
-      stampMs: () => replica.stampMs(),
-      isOver: () => !leadsIn(home, term),
       barrier: () => replica.mayAnswerAlone ? Promise.resolve() : replica.readBarrier(),
       propose: async (command) => {
         const { id, answer } = await replica.propose(command);
@@ -431,4 +421,45 @@ export class Homes {
 
 function leadsIn({ replica }: ServedPartition, term: number): boolean {
   return replica.isLeader && replica.raft.term === term;
+}
+
+/** The home's state, with the positions in a partition, as new as any that was acknowledged before. */
+async function knowing(home: ServedPartition, led: Led, place: Place): Promise<GroupMachine> {
+  await led.positions.know(place);
+  await home.replica.readBarrier();
+  return home.home!;
+}
+
+async function positionAt(
+  home: ServedPartition,
+  led: Led,
+  { place, ...owners }: Omit<RequestOf<typeof positionMethod>, keyof PartitionRequest>,
+  born = 0,
+): Promise<AnswerOf<typeof positionMethod>> {
+  const { positions, heldOffsets } = await knowing(home, led, place);
+  const { kept, ...ofConsumer } = positionIn(positions.get(place.groupId), owners, born);
+  const undecided = kept !== null && heldOffsets.has(place.groupId, owners.group!);
+  return { kept: kept && { ...kept, undecided }, ...ofConsumer };
+}
+
+/** The offsets of groups in a partition, for who asks their home. */
+function offsetsIn(home: ServedPartition, led: Led, place: Place): GroupOffsets {
+  return {
+    label: `${place.topic}/${place.partition}`,
+    keptBy: async (group, born) =>
+      (await positionAt(home, led, { place, group, consumer: null }, born)).kept,
+    async change(command) {
+      if (command.kind === "claim") {
+        requireNoWork(home.home!.group(command.group) !== undefined, command.group);
+        const { members } = await knowing(home, led, place);
+        // Who has the partition has claimed it by that, and only reads where the group is.
+        if (members.isOwner(place.groupId, command)) return groupAnswer.encode({ offset: null });
+      }
+      return await move(led.positions, place, command);
+    },
+  };
+}
+
+function move(positions: PositionKeeper, place: Place, command: PositionCommand) {
+  return positions.change({ place, command: encodeCommand(command), offsets: null });
 }

@@ -14,6 +14,7 @@ import {
   type HomesAccess,
   isWithoutHomes,
 } from "../client/homes.ts";
+import { positionIn, shownIn } from "../partition/positions.ts";
 import {
   type AnswerOf,
   changePositionsMethod,
@@ -30,14 +31,10 @@ import {
   type RequestOf,
   type StatedOffsets,
 } from "../protocol/mod.ts";
-import {
-  encodeCommand,
-  type PartitionDescription,
-  type PositionCommand,
-} from "../partition/commands.ts";
+import { encodeCommand, type PositionCommand } from "../partition/commands.ts";
 import { firstMessageFrom } from "./fetching.ts";
-import type { GroupOffsets, OwnOffset } from "./group_offsets.ts";
-import type { PartitionHandler, ServedPartition } from "./served_partition.ts";
+import type { GroupOffsets } from "./group_offsets.ts";
+import { type PartitionHandler, raiseLevel, type ServedPartition } from "./served_partition.ts";
 
 /** Answers a method about positions in one partition. */
 export type PositionHandler<M> = (
@@ -56,6 +53,10 @@ export interface KeptTables {
 
 /** Positions in one partition, for metrics. */
 export type ShownPositions = Omit<PartitionPositions, "groupId">;
+
+/** A group by its name, or a consumer of the HTTP API by its number. */
+type Owner = string | number;
+type Position = AnswerOf<typeof positionMethod>;
 
 /** Less than clients allow for one attempt. */
 const REQUEST_MS = 2_500;
@@ -103,7 +104,8 @@ export class Positions {
       },
       keptBy: async (group, born) => {
         partition.requireLeader("read offsets of");
-        return await this.keptBy(partition, group, born);
+        const { kept } = await this.lookUp(partition, group);
+        return kept === null || kept.generation < born ? null : kept;
       },
     };
   }
@@ -118,23 +120,21 @@ export class Positions {
       // Null: the level has risen before it.
       if (answer !== null) return answer;
     }
-    const home = "group" in command ? homeOf(command.group) : homeOfConsumer(command.consumer);
+    const home = homeOfOwner("group" in command ? command.group : command.consumer);
     const offsets = command.kind === "commit"
       ? await statedOffsets(partition)
       : command.kind === "dequeue"
       ? await this.offsetsFor(partition, command.consumer)
       : null;
     const change = { place: placeOf(partition), command: encodeCommand(command), offsets };
-    const changes = { changes: [change] };
-    const { answers } = await this.ask(home, changePositionsMethod, changes);
+    const { answers } = await this.ask(home, changePositionsMethod, { changes: [change] });
     return answers[0];
   }
 
   /** What is left out at a consumer's last message, or behind it, counts as missing. */
   private async offsetsFor(partition: ServedPartition, consumer: number): Promise<StatedOffsets> {
     if (isWhole(partition)) return await committedOffsets(partition);
-    const request = { place: placeOf(partition), group: null, consumer };
-    const { next } = await this.ask(homeOfConsumer(consumer), positionMethod, request);
+    const { next } = await this.askHomeOf(partition, consumer);
     const stated = await committedOffsets(partition);
     let from = Math.max(stated.startOffset, (next ?? 0) - 1);
     let to = firstMessageFrom(partition, from);
@@ -143,19 +143,17 @@ export class Positions {
     return to === from ? stated : { ...stated, missing };
   }
 
-  private async keptBy(
-    partition: ServedPartition,
-    group: string,
-    born: number,
-  ): Promise<OwnOffset | null> {
+  /** The position of a group or of a consumer, wherever it is kept; linearizable. */
+  private async lookUp(partition: ServedPartition, owner: Owner): Promise<Position> {
     await partition.replica.readBarrier();
-    if (!areMoved(partition)) {
-      const kept = partition.machine.keptBy(group, born);
-      return kept && { ...kept, undecided: false };
-    }
-    const request = { place: placeOf(partition), group, consumer: null };
-    const { kept } = await this.ask(homeOf(group), positionMethod, request);
-    return kept === null || kept.generation < born ? null : kept;
+    if (areMoved(partition)) return await this.askHomeOf(partition, owner);
+    const { kept, ...ofConsumer } = positionIn(partition.machine.positionsLeft, named(owner));
+    return { kept: kept && { ...kept, undecided: false }, ...ofConsumer };
+  }
+
+  private askHomeOf(partition: ServedPartition, owner: Owner): Promise<Position> {
+    const request = { place: placeOf(partition), ...named(owner) };
+    return this.ask(homeOfOwner(owner), positionMethod, request);
   }
 
   /**
@@ -178,14 +176,8 @@ export class Positions {
     partition: ServedPartition,
     consumer: number,
   ): Promise<{ readonly size: number; readonly turn: number }> {
-    await partition.replica.readBarrier();
-    const { machine } = partition;
-    if (!areMoved(partition)) {
-      return { size: machine.messagesLeft(consumer), turn: machine.consumerTurn(consumer) };
-    }
-    const request = { place: placeOf(partition), group: null, consumer };
-    const { next, turn } = await this.ask(homeOfConsumer(consumer), positionMethod, request);
-    return { size: readableFrom(partition, next ?? machine.startOffset), turn };
+    const { next, turn } = await this.lookUp(partition, consumer);
+    return { size: readableFrom(partition, next ?? partition.machine.startOffset), turn };
   }
 
   /** All positions in partitions, by their group ids; what cannot be had just now is left out. */
@@ -196,7 +188,7 @@ export class Positions {
       const { groupId, machine } = partition;
       // Work groups are in the homes whatever the level of the partition.
       if (areMoved(partition) || this.ready) moved.push(groupId);
-      if (!areMoved(partition)) shown.set(groupId, shownOf(machine.describe()));
+      if (!areMoved(partition)) shown.set(groupId, { ...shownIn(machine.positionsLeft), work: [] });
     }
     if (moved.length === 0 || this.homes === null) return shown;
     const take = async (home: number) => {
@@ -256,8 +248,14 @@ export class Positions {
   }
 }
 
-export function shownOf({ groups, consumers }: PartitionDescription): ShownPositions {
-  return { groups, consumers: consumers.map(({ nextOffset }) => nextOffset), work: [] };
+function homeOfOwner(owner: Owner): number {
+  return typeof owner === "string" ? homeOf(owner) : homeOfConsumer(owner);
+}
+
+function named(owner: Owner) {
+  return typeof owner === "string"
+    ? { group: owner, consumer: null }
+    : { group: null, consumer: owner };
 }
 
 /** Whether homes keep the positions of a partition: from then on it changes none. */
@@ -272,19 +270,17 @@ export const keptPositions: PartitionHandler<typeof keptPositionsMethod> = async
 ) => {
   partition.requireLeader("hand over positions of");
   const { replica, machine, label } = partition;
-  // The level rises before a command.
-  if (replica.level < HOMES_SINCE) await replica.propose(encodeCommand({ kind: "stamp" }));
+  await raiseLevel(partition, HOMES_SINCE);
   await replica.readBarrier();
   if (replica.level < HOMES_SINCE) {
     const state = "it does not have the cluster's level yet";
     throw new TrilogError("unavailable", `Cannot hand over positions of ${label}: ${state}`);
   }
   const { positionsLeft } = machine;
-  const isOfGroup = (group: string) => homeOf(group) === home;
-  const isOfConsumer = (consumer: number) => homeOfConsumer(consumer) === home;
+  const isAsked = (owner: Owner) => homeOfOwner(owner) === home;
   return {
-    groups: positionsLeft?.groups.store(isOfGroup) ?? [],
-    consumers: positionsLeft?.consumers.store(isOfConsumer) ?? [],
+    groups: positionsLeft?.groups.store(isAsked) ?? [],
+    consumers: positionsLeft?.consumers.store(isAsked) ?? [],
   };
 };
 

@@ -12,9 +12,14 @@ import type { Call } from "../../consensus/net/rpc.ts";
 import { recordsAsStored, validateBatch, validateStored } from "../batch/batch_reader.ts";
 import type { AnswerOf, RequestOf } from "../protocol/method.ts";
 import type { advanceMethod, produceMethod, restoreMethod } from "../protocol/mod.ts";
-import { boundsAnswer, encodeCommand, produceAnswer } from "../partition/commands.ts";
+import { produceAnswer } from "../partition/commands.ts";
 import { COMPACTED_SINCE } from "./compaction.ts";
-import type { PartitionHandler, ServedPartition } from "./served_partition.ts";
+import {
+  changeBounds,
+  type PartitionHandler,
+  raiseLevel,
+  type ServedPartition,
+} from "./served_partition.ts";
 
 /** Appends one batch; resolves when it is committed, or with `acks: "leader"` when it is logged. */
 export async function produce(
@@ -91,20 +96,15 @@ export async function appendChecked(
 /** Leaves offsets out: the next message gets the one that is asked for. */
 export const advance: PartitionHandler<typeof advanceMethod> = async (partition, { offset }) => {
   partition.requireLeader("advance");
-  const command = encodeCommand({ kind: "advance", offset });
-  const { answer } = await partition.replica.propose(command);
-  return { endOffset: boundsAnswer.decode(answer).endOffset };
+  return await changeBounds(partition, { kind: "advance", offset });
 };
 
 /** Takes a batch of a backup, whose offsets stay. */
 export const restore: PartitionHandler<typeof restoreMethod> = async (partition, { batch }) => {
   partition.requireLeader("restore");
   validateStored(batch);
-  const { replica } = partition;
-  // The level rises before a command.
-  if (replica.level < COMPACTED_SINCE) await replica.propose(encodeCommand({ kind: "stamp" }));
-  const { answer } = await replica.propose(encodeCommand({ kind: "restore", batch }));
-  return { endOffset: boundsAnswer.decode(answer).endOffset };
+  await raiseLevel(partition, COMPACTED_SINCE);
+  return await changeBounds(partition, { kind: "restore", batch });
 };
 
 /** A small view of a connection's chunk would keep all of that alive as long as the log's cache. */

@@ -14,15 +14,16 @@
  * and it goes by its offsets.
  */
 
+import { Chores } from "../../base/chores.ts";
 import type { Clock } from "../../base/clock.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Random } from "../../base/prng.ts";
 import type { TopicSettings } from "../protocol/mod.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { Term } from "../../consensus/raft/types.ts";
 import { SEGMENTS } from "../../consensus/storage/segment_size.ts";
-import { boundsAnswer, encodeCommand, type PartitionCommand } from "../partition/commands.ts";
+import { encodeCommand, type PartitionCommand } from "../partition/commands.ts";
 import {
   type ClockWatch,
   isStampDue,
@@ -38,7 +39,7 @@ import {
   watchClock,
 } from "../partition/retention_plan.ts";
 import { Compaction } from "./compaction.ts";
-import type { ServedPartition } from "./served_partition.ts";
+import { changeBounds, type ServedPartition } from "./served_partition.ts";
 
 /** Level from which on a partition begins at a message rather than at a batch. */
 const EXACT_SINCE = 2;
@@ -56,11 +57,12 @@ export class Retention {
     ServedPartition,
     { readonly term: number; readonly watch: ClockWatch }
   >();
-  private readonly proposing = new WeakSet<ServedPartition>();
+  private readonly proposing: Chores;
   private readonly known = new WeakSet<ServedPartition>();
 
   constructor(private readonly options: RetentionOptions) {
     this.compaction = new Compaction(options);
+    this.proposing = new Chores(options.logger, "could not drop old messages");
   }
 
   /** Whether a partition was looked after: its log ends segments as its limits ask for it. */
@@ -73,7 +75,7 @@ export class Retention {
     const { replica, machine } = partition;
     this.known.add(partition);
     divideLog(partition, settings);
-    if (this.proposing.has(partition) || !(replica.isLeader || replica.diskFull)) return;
+    if (this.proposing.isBusy(partition) || !(replica.isLeader || replica.diskFull)) return;
     const { clock, logger } = this.options;
     const now = { wallMs: replica.stampMs(), monotonicMs: clock.monotonicMs() };
     const { term } = replica.raft;
@@ -122,11 +124,7 @@ export class Retention {
   }
 
   private propose(partition: ServedPartition, command: PartitionCommand): void {
-    this.proposing.add(partition);
-    partition.replica.propose(encodeCommand(command)).catch((thrown) => {
-      const reason = toTrilogError(thrown).message;
-      this.options.logger.debug("could not drop old messages", { reason });
-    }).finally(() => this.proposing.delete(partition));
+    this.proposing.begin(() => partition.replica.propose(encodeCommand(command)), partition);
   }
 
   private makeRoom(partition: ServedPartition, { trimTo, reason }: RetentionPlan): void {
@@ -234,6 +232,5 @@ export async function deleteBefore(partition: ServedPartition, offset: number): 
   const command: PartitionCommand = replica.level >= EXACT_SINCE
     ? { kind: "delete_before", offset }
     : { kind: "trim", index };
-  const { answer } = await replica.propose(encodeCommand(command));
-  return boundsAnswer.decode(answer).startOffset;
+  return (await changeBounds(partition, command)).startOffset;
 }

@@ -1,5 +1,11 @@
 /** A partition's replica that takes part in its group, and what waits for its messages. */
 
+import {
+  boundsAnswer,
+  type BoundsResult,
+  encodeCommand,
+  type PartitionCommand,
+} from "../partition/commands.ts";
 import type { CompactionSettings, LostRange } from "../protocol/mod.ts";
 import { Changes } from "../../base/changes.ts";
 import type { Clock } from "../../base/clock.ts";
@@ -139,6 +145,22 @@ export class ServedPartition implements PartitionIdentity {
   wakeAll(): void {
     this.changes.release();
   }
+}
+
+/** Replicates a command that the machine answers with its offsets; rejects with the refusal. */
+export async function changeBounds(
+  { replica }: Pick<ServedPartition, "replica">,
+  command: PartitionCommand,
+): Promise<BoundsResult> {
+  return boundsAnswer.decode((await replica.propose(encodeCommand(command))).answer);
+}
+
+/** A partition's level rises before a command, as far as the cluster's allows. */
+export async function raiseLevel(
+  { replica }: Pick<ServedPartition, "replica">,
+  level: number,
+): Promise<void> {
+  if (replica.level < level) await replica.propose(encodeCommand({ kind: "stamp" }));
 }
 
 /** A replica on the disk. */

@@ -3,6 +3,7 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Coordinator } from "../groups/coordinator.ts";
 import type { GroupMachine, Lane } from "../groups/machine.ts";
+import { shownIn } from "../partition/positions.ts";
 import type {
   AnswerOf,
   PartitionPositions,
@@ -52,9 +53,7 @@ export function positionsIn(home: GroupMachine, groupIds: readonly string[]): Pa
       return [{ group, next, oldestOpen, open: table.count("waiting") + table.count("taken") }];
     });
     if (known === null && work.length === 0) return [];
-    const groups = known?.groups.list().map(({ group, offset }) => ({ group, offset })) ?? [];
-    const consumers = known?.consumers.list().map(({ nextOffset }) => nextOffset) ?? [];
-    return [{ groupId, groups, consumers, work }];
+    return [{ groupId, ...shownIn(known), work }];
   });
 }
 

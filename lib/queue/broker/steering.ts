@@ -4,6 +4,7 @@
  * ones that serve waiting. Nothing depends on a plan being finished: it is made again all the time.
  */
 
+import { Chores } from "../../base/chores.ts";
 import { sleep, type Timer } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
@@ -13,7 +14,7 @@ import type { Hosted, Hosting } from "./hosting.ts";
 import { leadingOf, type SettledMembership, settledOf } from "./leading.ts";
 import { rebuild } from "./rebuilding.ts";
 import { type Action, type HostedGroup, isReleased, reconcile } from "./reconcile.ts";
-import { type BrokerContext, ReplicaWork } from "./replica_work.ts";
+import type { BrokerContext } from "./replica_work.ts";
 import type { ServedPartition } from "./served_partition.ts";
 import { succeed } from "./succession.ts";
 
@@ -86,17 +87,13 @@ export class Steering {
   private stopped = false;
   private looks: Timer | null = null;
   private newsListener: () => void = () => {};
-  private readonly rebuilding: ReplicaWork;
-  private readonly succession: ReplicaWork;
+  private readonly rebuilding: Chores;
+  private readonly succession: Chores;
 
   constructor(private readonly options: SteeringOptions) {
     const { logger } = options;
-    this.rebuilding = new ReplicaWork(options, rebuild, (fields) => {
-      logger.debug("a rotted replica has to wait for its group", fields);
-    });
-    this.succession = new ReplicaWork(options, succeed, (fields) => {
-      logger.warn("a replica cannot go on in the next epoch yet", fields);
-    });
+    this.rebuilding = new Chores(logger, "a rotted replica has to wait for its group");
+    this.succession = new Chores(logger, "a replica cannot go on in the next epoch yet", "warn");
   }
 
   /** Calls `listener` when the managers should hear from this broker before its next heartbeat. */
@@ -380,7 +377,7 @@ export class Steering {
         else if (hosted !== undefined) hosting.open(hosted);
         break;
       case "succeed":
-        if (hosted !== undefined) this.succession.begin(hosted, assignments.replica(groupId)!);
+        if (hosted !== undefined) this.succeed(hosted, assignments.replica(groupId)!);
         break;
       case "give_up":
         if (hosted !== undefined) hosting.giveUp(hosted);
@@ -420,7 +417,14 @@ export class Steering {
   private rebuild(hosted: Hosted): void {
     const { self, assignments } = this.options;
     const assigned = assignments.replica(hosted.notes.groupId);
-    if (assigned?.replicas.includes(self)) this.rebuilding.begin(hosted, assigned);
+    if (!assigned?.replicas.includes(self)) return;
+    const { groupId: group } = assigned;
+    this.rebuilding.begin(() => rebuild(this.options, hosted, assigned), group, { group });
+  }
+
+  private succeed(hosted: Hosted, assigned: AssignedReplica): void {
+    const { groupId: group } = assigned;
+    this.succession.begin(() => succeed(this.options, hosted, assigned), group, { group });
   }
 
   private firstMembership(founders: readonly ReplicaId[]): Membership {

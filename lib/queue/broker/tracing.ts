@@ -4,6 +4,7 @@
  * each partition that is written to; older times become less exact.
  */
 
+import { RecentMap } from "../../base/lru.ts";
 import { NO_PRODUCER } from "../batch/batch_header.ts";
 import { endOffsetOf } from "../batch/batch_reader.ts";
 import type { Clock } from "../../base/clock.ts";
@@ -43,8 +44,8 @@ export class Trace {
   /** Messages that were on the disk when this process began. */
   private storedOffset = 0;
   private arrivals: Arrival[] = [];
-  /** By producer id, the latest last. */
-  private readonly senders = new Map<number, Sender>();
+  /** By producer id. */
+  private readonly senders = new RecentMap<number, Sender>(MOST_SENDERS);
   private readonly readings: Reading[] = [];
   private lastProducer = NO_PRODUCER;
 
@@ -72,10 +73,7 @@ export class Trace {
   sent(producerId: number, client: string, host: string): void {
     if (producerId === this.lastProducer || producerId === NO_PRODUCER) return;
     this.lastProducer = producerId;
-    this.senders.delete(producerId);
     this.senders.set(producerId, { client: client.slice(0, MOST_NAME), host });
-    if (this.senders.size <= MOST_SENDERS) return;
-    for (const oldest of this.senders.keys()) return void this.senders.delete(oldest);
   }
 
   /** A client was sent the messages from `offset` on, up to `endOffset`. */

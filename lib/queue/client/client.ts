@@ -273,7 +273,7 @@ export class Client {
       // Where that fails there is a reason, which the attempts below find out.
       const route = await this.pinnedRoute(topic, partition, pin).catch(() => null);
       const answer = route &&
-        await this.homes.ask(group, { topic, partition, route }, method, request);
+        await this.homes.ask(group, { topic, partition, ...route }, method, request);
       if (answer !== null) return answer;
     }
     const retry = new Retry(this.clock, this.clock.monotonicMs() + deadlineMs);

@@ -5,21 +5,23 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { errorFromWire, toTrilogError, type WireError } from "../../base/errors.ts";
+import { Gatherer } from "../../base/gatherer.ts";
 import { isNewer } from "../../base/levels.ts";
-import type { Packable } from "../../base/msgpack.ts";
-import { groupOffsetsMethod, HOMES_TOPIC, type Method, type Place } from "../protocol/mod.ts";
+import {
+  type AnswerOf,
+  groupOffsetsMethod,
+  HOMES,
+  HOMES_TOPIC,
+  type Method,
+  type Place,
+  type RequestOf,
+} from "../protocol/mod.ts";
 import type { PartitionRequest, PartitionRequests } from "./access.ts";
 import { homeOf, isWithoutHomes } from "./homes.ts";
-import type { Route } from "./routing.ts";
 
-interface Ask {
-  readonly place: Place;
-  readonly method: string;
-  readonly request: Packable;
-  /** Null: the partition is to be asked. */
-  readonly resolve: (answer: Packable) => void;
-  readonly reject: (reason: unknown) => void;
-}
+type Ask = RequestOf<typeof groupOffsetsMethod>["asks"][number];
+/** Null: the partition is to be asked. */
+type Answered = AnswerOf<typeof groupOffsetsMethod>["answers"][number] | null;
 
 /** Where homes are missing, partitions are asked for so long. */
 const ABSENCE_MS = 10_000;
@@ -28,13 +30,21 @@ const ANSWER_MS = 1_000;
 const MOST_ASKS = 1_000;
 
 export class HomeRequests {
-  private readonly gathered = new Map<number, Ask[]>();
+  /** By home. */
+  private readonly asks: readonly Gatherer<Ask, Answered>[];
   private absentUntilMs = -Infinity;
 
   constructor(
     private readonly clock: Clock,
     private readonly access: Pick<PartitionRequests, "partitionRequest">,
-  ) {}
+  ) {
+    const portion = { most: MOST_ASKS, sizeOf: () => 1 };
+    this.asks = Array.from(
+      { length: HOMES },
+      (_, home) =>
+        new Gatherer<Ask, Answered>({ clock, portion, run: (asks) => this.send(home, asks) }),
+    );
+  }
 
   /**
    * The answer of a group's home to a request for a partition, which must do no harm when it is
@@ -42,66 +52,35 @@ export class HomeRequests {
    */
   async ask<Request extends PartitionRequest, Answer>(
     group: string,
-    { topic, partition, route: { groupId, epoch } }: {
-      readonly topic: string;
-      readonly partition: number;
-      readonly route: Route;
-    },
+    { topic, partition, groupId, epoch }: Place & PartitionRequest,
     method: Method<Request, Answer>,
     request: Omit<Request, keyof PartitionRequest>,
   ): Promise<Answer | null> {
     if (this.clock.monotonicMs() < this.absentUntilMs) return null;
     const full = { ...request, groupId, epoch } as unknown as Request;
-    const ask = {
+    const answered = await this.asks[homeOf(group)].add({
       place: { topic, partition, groupId },
       method: method.name,
       request: method.request.encode(full),
-    };
-    const answer = await new Promise<Packable>((resolve, reject) => {
-      this.gather(homeOf(group), { ...ask, resolve, reject });
     });
-    return answer === null ? null : method.answer.decode(answer, method.name);
+    if (answered === null) return null;
+    if (answered.error === null) return method.answer.decode(answered.answer, method.name);
+    const error = errorFromWire(answered.error as unknown as WireError);
+    if (error.retryable || isNewer(error)) return null;
+    throw error;
   }
 
-  private gather(home: number, ask: Ask): void {
-    const gathered = this.gathered.get(home);
-    if (gathered !== undefined) return void gathered.push(ask);
-    this.gathered.set(home, [ask]);
-    this.clock.nextTurn(() => {
-      const asks = this.gathered.get(home)!;
-      this.gathered.delete(home);
-      while (asks.length > 0) void this.send(home, asks.splice(0, MOST_ASKS));
-    });
-  }
-
-  private async send(home: number, asks: readonly Ask[]): Promise<void> {
-    const request = {
-      asks: asks.map(({ place, method, request }) => ({ place, method, request })),
-    };
+  private async send(home: number, asks: readonly Ask[]): Promise<readonly Answered[]> {
+    const { access, clock } = this;
+    const bounds = { deadlineMs: ANSWER_MS };
     try {
-      const bounds = { deadlineMs: ANSWER_MS };
-      const { answers } = await this.access.partitionRequest(
-        HOMES_TOPIC,
-        home,
-        groupOffsetsMethod,
-        request,
-        bounds,
-      );
-      for (const [at, { resolve, reject }] of asks.entries()) {
-        const { answer, error: wire } = answers[at];
-        const error = wire === null ? null : errorFromWire(wire as unknown as WireError);
-        if (error === null) resolve(answer);
-        else if (error.retryable || isNewer(error)) resolve(null);
-        else reject(error);
-      }
+      const sent = access.partitionRequest(HOMES_TOPIC, home, groupOffsetsMethod, { asks }, bounds);
+      return (await sent).answers;
     } catch (thrown) {
       const { retryable, code } = toTrilogError(thrown);
-      const isAbsent = retryable || isWithoutHomes(thrown) || code === "unknown_method";
-      if (isAbsent) this.absentUntilMs = this.clock.monotonicMs() + ABSENCE_MS;
-      for (const { resolve, reject } of asks) {
-        if (isAbsent) resolve(null);
-        else reject(thrown);
-      }
+      if (!retryable && !isWithoutHomes(thrown) && code !== "unknown_method") throw thrown;
+      this.absentUntilMs = clock.monotonicMs() + ABSENCE_MS;
+      return asks.map(() => null);
     }
   }
 }

@@ -7,6 +7,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { CostlyAnswers } from "../../base/costly_answers.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { Gatherer } from "../../base/gatherer.ts";
 import { isValidName } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
@@ -14,7 +15,6 @@ import { every, type Repeated, whileNeeded } from "../../base/periodic.ts";
 import { type Call, RpcServer } from "../../consensus/net/rpc.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
 import type { GroupContext, GroupLeadership } from "../members/context.ts";
-import { Gatherer } from "../members/gatherer.ts";
 import { GroupCoordinator } from "../members/group_coordinator.ts";
 import { KafkaGroupCoordinator } from "../members/kafka_group_coordinator.ts";
 import { decodeAnswer, encodeCommand as encodeChange } from "../metadata/command.ts";

@@ -5,6 +5,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { Gatherer } from "../../base/gatherer.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { Place, PositionChange } from "../protocol/homes.ts";
 import { encodeCommand, type HomeCommand } from "./commands.ts";
@@ -17,7 +18,7 @@ export interface KeptPositions {
 }
 
 export interface PositionKeeperOptions {
-  readonly clock: Pick<Clock, "nextTurn">;
+  readonly clock: Clock;
   readonly machine: GroupMachine;
   /** Term of the leadership. */
   readonly term: number;
@@ -32,18 +33,23 @@ const ADOPTED_AT_ONCE = 100;
 /** Bytes of changes in one entry, roughly. */
 const PORTION_BYTES = 256 * 1024;
 
-interface Waiting {
-  readonly change: PositionChange;
-  readonly resolve: (answer: Packable) => void;
-  readonly reject: (reason: unknown) => void;
-}
-
 export class PositionKeeper {
   private readonly takeovers = new Map<string, Promise<void>>();
-  /** Changes for the next entry. */
-  private waiting: Waiting[] = [];
+  private readonly changes: Gatherer<PositionChange, Packable>;
 
-  constructor(private readonly options: PositionKeeperOptions) {}
+  constructor(private readonly options: PositionKeeperOptions) {
+    this.changes = new Gatherer({
+      clock: options.clock,
+      portion: { most: PORTION_BYTES, sizeOf: ({ command }) => command.length },
+      run: async (together) => {
+        const changes = together.map(({ place: { groupId }, ...change }) => ({
+          groupId,
+          ...change,
+        }));
+        return await this.run({ kind: "move", changes }) as readonly Packable[];
+      },
+    });
+  }
 
   /**
    * Carries a change out, in one entry with all others of the same moment. Resolves with the answer in
@@ -51,10 +57,7 @@ export class PositionKeeper {
    */
   async change(change: PositionChange): Promise<Packable> {
     await this.know(change.place);
-    return await new Promise((resolve, reject) => {
-      this.waiting.push({ change, resolve, reject });
-      if (this.waiting.length === 1) this.options.clock.nextTurn(() => this.sendAll());
-    });
+    return await this.changes.add(change);
   }
 
   /** Resolves when the home has the partition's positions. */
@@ -89,24 +92,6 @@ export class PositionKeeper {
     }
   }
 
-  private sendAll(): void {
-    const { waiting } = this;
-    this.waiting = [];
-    for (const portion of portionsOf(waiting)) void this.send(portion);
-  }
-
-  private async send(portion: readonly Waiting[]): Promise<void> {
-    const changes = portion.map(({ change: { place: { groupId }, ...change } }) => {
-      return { groupId, ...change };
-    });
-    try {
-      const answers = await this.run({ kind: "move", changes }) as readonly Packable[];
-      for (const [at, { resolve }] of portion.entries()) resolve(answers[at]);
-    } catch (thrown) {
-      for (const { reject } of portion) reject(thrown);
-    }
-  }
-
   private async run(command: HomeCommand): Promise<Packable> {
     const { propose, term } = this.options;
     const { answer } = await propose(encodeCommand(command, term));
@@ -114,18 +99,4 @@ export class PositionKeeper {
     const state = "another broker leads the group's home by now";
     throw new TrilogError("not_leader", `Cannot keep positions: ${state}`);
   }
-}
-
-function* portionsOf(changes: readonly Waiting[]): Generator<readonly Waiting[]> {
-  let portion: Waiting[] = [];
-  let bytes = 0;
-  for (const one of changes) {
-    portion.push(one);
-    bytes += one.change.command.length;
-    if (bytes < PORTION_BYTES) continue;
-    yield portion;
-    portion = [];
-    bytes = 0;
-  }
-  if (portion.length > 0) yield portion;
 }

@@ -4,8 +4,10 @@
  */
 
 import { Changes } from "../../base/changes.ts";
+import { Chores } from "../../base/chores.ts";
 import type { CostlyAnswers } from "../../base/costly_answers.ts";
-import { isErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { isErrorCode, TrilogError } from "../../base/errors.ts";
+import { Gatherer } from "../../base/gatherer.ts";
 import { limits } from "../../base/limits.ts";
 import { every, oncePerTurn, type Repeated, whileNeeded } from "../../base/periodic.ts";
 import {
@@ -27,7 +29,6 @@ import {
 import type { Call } from "../../consensus/net/rpc.ts";
 import { CLUSTER } from "../access/access.ts";
 import { type GroupContext, longestWaitMs } from "./context.ts";
-import { Gatherer } from "./gatherer.ts";
 import { DIVIDED_AT_ONCE, portionsOf } from "./portions.ts";
 import {
   expelMany,
@@ -98,16 +99,23 @@ export class GroupCoordinator {
   /** Placement version for which a group was found to divide all that there is. */
   private readonly settled = new WeakMap<ConsumerGroup, number>();
   private readonly looks: Repeated;
-  /** A command about silent members or changed topics is under way. */
-  private acting = false;
+  /** A command about silent members or changed topics. */
+  private readonly duty: Chores;
   private lookedForExpiredMs = -Infinity;
   private changedLeaderMs = -Infinity;
 
   constructor(private readonly options: GroupCoordinatorOptions) {
     const { machine, clock, leadership } = options;
     this.joins = this.newJoins();
-    this.leaves = this.newLeaves();
-    this.releases = this.newReleases();
+    this.leaves = this.gathered(
+      (leaves) => this.pauseFor(leaves.map(({ group }) => group)),
+      (members) => leadership.run(leaveMembers, { members }),
+    );
+    this.releases = this.gathered(
+      () => 20,
+      (releases) => leadership.run(releaseMany, { releases }),
+    );
+    this.duty = new Chores(options.logger, "could not look after consumer groups");
     this.changes = new Changes(clock);
     // Each look is at all groups, and one entry of the log may change a thousand times.
     machine.onGroups(oncePerTurn(clock, () => this.news.observe(machine.state.groups)));
@@ -268,18 +276,16 @@ export class GroupCoordinator {
     return { generation: requireGroup(this.options.machine.state, "leave", group).generation };
   }
 
-  private newLeaves(): Gatherer<GroupMemberName, null> {
-    const { clock, leadership } = this.options;
-    return new Gatherer({
-      clock,
-      pauseMs: (leaves) => this.pauseFor(leaves.map(({ group }) => group)),
-      run: async (members) => {
-        for (const portion of this.inPortions(members)) {
-          await leadership.run(leaveMembers, { members: portion });
-        }
-        return members.map(() => null);
-      },
-    });
+  /** Makes commands of the changes of present members. */
+  private gathered<Item extends GroupMemberName>(
+    pauseMs: (changes: readonly Item[]) => number,
+    replicate: (portion: readonly Item[]) => Promise<unknown>,
+  ): Gatherer<Item, null> {
+    const run = async (changes: readonly Item[]) => {
+      for (const portion of this.inPortions(changes)) await replicate(portion);
+      return changes.map(() => null);
+    };
+    return new Gatherer({ clock: this.options.clock, pauseMs, run });
   }
 
   /** The larger a group, the longer its changes are gathered: a millisecond for each member. */
@@ -291,20 +297,6 @@ export class GroupCoordinator {
       0,
     );
     return Math.min(250, largest);
-  }
-
-  private newReleases(): Gatherer<ReleaseFields, null> {
-    const { clock, leadership } = this.options;
-    return new Gatherer({
-      clock,
-      pauseMs: () => 20,
-      run: async (releases) => {
-        for (const portion of this.inPortions(releases)) {
-          await leadership.run(releaseMany, { releases: portion });
-        }
-        return releases.map(() => null);
-      },
-    });
   }
 
   /**
@@ -409,18 +401,18 @@ export class GroupCoordinator {
     const { term } = leadership;
     if (term === null) return;
     const silent = canBeHeard() ? this.liveness.judge(state.groups, clock.monotonicMs()) : [];
-    if (this.acting) return;
+    if (this.duty.isBusy()) return;
     if (silent.length > 0) {
       // The next look expels the others.
       const [members] = this.inPortions(silent);
       const names = members.map(({ group, member }) => `${group}/${member}`).join(",");
       logger.info("expelling members of consumer groups", { members: names });
-      this.act(leadership.run(expelMany, { term, members }));
+      this.duty.begin(() => leadership.run(expelMany, { term, members }));
       return;
     }
     const unsettled = this.nextUnsettled();
     if (unsettled.length === 0) this.expire();
-    else this.act(leadership.run(settleGroups, { groups: unsettled }));
+    else this.duty.begin(() => leadership.run(settleGroups, { groups: unsettled }));
   }
 
   /** Groups to divide again now; the next look goes on with the others. */
@@ -466,18 +458,7 @@ export class GroupCoordinator {
     logger.info("deleting consumer groups that have had no members for too long", {
       groups: expired.map(({ group }) => group).join(","),
     });
-    this.act(leadership.run(expireGroups, { groups: expired, retentionMs }));
-  }
-
-  /** What fails is due again at the next look. */
-  private act(work: Promise<unknown>): void {
-    this.acting = true;
-    work.catch((thrown) => {
-      const reason = toTrilogError(thrown).message;
-      this.options.logger.debug("could not look after consumer groups", { reason });
-    }).finally(() => {
-      this.acting = false;
-    });
+    this.duty.begin(() => leadership.run(expireGroups, { groups: expired, retentionMs }));
   }
 }
 

@@ -20,7 +20,6 @@ import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state
 import {
   answered,
   boundsAnswer,
-  type BoundsResult,
   type CommandOf,
   decodeCommand,
   decodeQuestion,
@@ -36,7 +35,6 @@ import {
   type ProduceResult,
   summaryAnswer,
 } from "./commands.ts";
-import type { KeptOffset } from "./groups.ts";
 import { type Location, OffsetIndex } from "./offset_index.ts";
 import { type Place, placeOf, type Places } from "./places.ts";
 import { changePosition, Positions, type PositionTables } from "./positions.ts";
@@ -168,21 +166,6 @@ export class PartitionMachine implements StateMachine {
    */
   messagesFrom(offset: number): number {
     return this.index.messagesFrom(offset);
-  }
-
-  /** How many messages are left for a consumer of the HTTP API. */
-  messagesLeft(consumer: number): number {
-    return this.messagesFrom(this.positions.consumers.next(consumer) ?? this.startOffset);
-  }
-
-  /** How many requests of such a consumer were answered, repeats not counted. */
-  consumerTurn(consumer: number): number {
-    return this.positions.consumers.turn(consumer);
-  }
-
-  /** What a group made in generation `born` has committed, with the fence that it is behind. */
-  keptBy(group: string, born: number): KeptOffset | null {
-    return this.positions.groups.kept(group, born);
   }
 
   /** What was kept here before the homes of groups took over; null: they have all of it. */
@@ -355,52 +338,51 @@ export class PartitionMachine implements StateMachine {
       this.positions.note(context.index);
       return changePosition(this.positions, command, this.index);
     }
-    const answer = this.change(command, context);
+    if (command.kind === "summary") {
+      return summaryAnswer.encode({ complete: this.positions.take(command, context.index) });
+    }
+    this.change(command, context);
     this.known.forgetBefore(this.index.firstOfRuns);
-    return answer;
+    return boundsAnswer.encode(this);
   }
 
   private change(
-    command: Exclude<PartitionCommand, PositionCommand>,
+    command: Exclude<PartitionCommand, PositionCommand | CommandOf<"summary">>,
     context: ApplyContext,
-  ): Packable {
+  ): void {
     switch (command.kind) {
       case "trim":
-        return boundsAnswer.encode(this.trim(command.index, context.index));
+        return this.trim(command.index, context.index);
       case "delete_before":
-        return boundsAnswer.encode(this.deleteBefore(command.offset, context.index));
+        return this.deleteBefore(command.offset, context.index);
       case "place":
-        return boundsAnswer.encode(this.place(command, context));
+        return this.place(command, context);
       case "restore":
-        return boundsAnswer.encode(this.restoreBatch(command.batch, context));
+        return this.restoreBatch(command.batch, context);
       case "lose":
-        this.index.lose(command.index);
-        return boundsAnswer.encode(this.bounds());
+        return this.index.lose(command.index);
       case "advance":
-        return boundsAnswer.encode(this.advance(command.offset));
-      case "summary":
-        return summaryAnswer.encode({ complete: this.positions.take(command, context.index) });
+        return this.advance(command.offset);
       case "drop_positions":
         this.positions = new Positions();
-        return boundsAnswer.encode(this.bounds());
+        return;
       case "stamp":
-        return boundsAnswer.encode(this.bounds());
+        return;
       case "close":
-        return boundsAnswer.encode(this.close(command, context.timeMs));
+        return this.close(command, context.timeMs);
     }
   }
 
-  private close({ ended, beganAt }: CommandOf<"close">, timeMs: number): BoundsResult {
+  private close({ ended, beganAt }: CommandOf<"close">, timeMs: number): void {
     for (const one of ended) {
       const firstOffset = this.known.of(one.producerId)?.firstOffset;
       if (beganAt !== null && firstOffset !== beganAt) continue;
       this.known.close(one, this.endOffset, timeMs);
       if (this.known.of(one.producerId) === undefined) this.producers.release(one.producerId);
     }
-    return this.bounds();
   }
 
-  private trim(index: number, present: number): BoundsResult {
+  private trim(index: number, present: number): void {
     if (index > present) {
       throw new TrilogError(
         "invalid_argument",
@@ -417,10 +399,9 @@ export class PartitionMachine implements StateMachine {
     this.trimmedTo = Math.max(this.trimmedTo, index);
     this.index.trim(index);
     this.times.trim(index, this.index.firstOfRuns === this.endOffset);
-    return this.bounds();
   }
 
-  private deleteBefore(offset: number, present: number): BoundsResult {
+  private deleteBefore(offset: number, present: number): void {
     if (offset > this.endOffset) {
       const state = `it ends at ${this.endOffset}`;
       const message = `Cannot delete messages of partition before ${offset}: ${state}`;
@@ -432,23 +413,21 @@ export class PartitionMachine implements StateMachine {
       return this.trim(this.index.locate(offset)?.index ?? present, present);
     }
     this.trimmedTo = Math.max(this.trimmedTo, this.lowestIndex);
-    return this.bounds();
   }
 
-  private restoreBatch(batch: Uint8Array, context: ApplyContext): BoundsResult {
+  private restoreBatch(batch: Uint8Array, context: ApplyContext): void {
     const place = placeOf(batch, context.index, context.timeMs);
     if (place.to > HIGHEST_ADVANCE || !this.index.restore(place)) {
       const state = `it ends at ${this.endOffset}, and others have written to it`;
       const message = `Cannot restore offset ${place.from} of partition: ${state}`;
       throw new TrilogError("invalid_argument", message);
     }
-    return this.bounds();
   }
 
   private place(
     { batch, newestMs, ended }: CommandOf<"place">,
     context: ApplyContext,
-  ): BoundsResult {
+  ): void {
     const { index, timeMs } = context;
     const place = placeOf(batch, context.index, newestMs);
     const { from, to } = place;
@@ -465,14 +444,9 @@ export class PartitionMachine implements StateMachine {
       this.index.places.endRound({ to, timeMs, dropped }, deletedTo);
       this.trimmedTo = Math.max(this.trimmedTo, this.lowestIndex);
     }
-    return this.bounds();
   }
 
-  private bounds(): BoundsResult {
-    return { startOffset: this.startOffset, endOffset: this.endOffset };
-  }
-
-  private advance(offset: number): BoundsResult {
+  private advance(offset: number): void {
     if (offset < this.endOffset || offset > HIGHEST_ADVANCE) {
       throw new TrilogError(
         "invalid_argument",
@@ -480,7 +454,6 @@ export class PartitionMachine implements StateMachine {
       );
     }
     this.index.advance(offset);
-    return this.bounds();
   }
 }
 

@@ -16,7 +16,7 @@ import {
   type PositionCommand,
 } from "./commands.ts";
 import { ConsumerTable, type OffsetBounds } from "./consumers.ts";
-import { GroupTable } from "./groups.ts";
+import { GroupTable, type KeptOffset } from "./groups.ts";
 
 export interface PositionTables {
   readonly groups: GroupTable;
@@ -43,6 +43,27 @@ export function changePosition(
     case "delete_consumer":
       return deletedAnswer.encode({ existed: consumers.delete(command.consumer) });
   }
+}
+
+/** Where a group and a consumer are in a partition, whether it keeps that itself or a home does. */
+export function positionIn(
+  tables: PositionTables | null,
+  { group, consumer }: { readonly group: string | null; readonly consumer: number | null },
+  born = 0,
+): { readonly kept: KeptOffset | null; readonly next: number | null; readonly turn: number } {
+  return {
+    kept: group === null ? null : tables?.groups.kept(group, born) ?? null,
+    next: consumer === null ? null : tables?.consumers.next(consumer) ?? null,
+    turn: consumer === null ? 0 : tables?.consumers.turn(consumer) ?? 0,
+  };
+}
+
+/** All positions of a partition, for metrics. */
+export function shownIn(tables: PositionTables | null) {
+  return {
+    groups: tables?.groups.list().map(({ group, offset }) => ({ group, offset })) ?? [],
+    consumers: tables?.consumers.list().map(({ nextOffset }) => nextOffset) ?? [],
+  };
 }
 
 export class Positions implements PositionTables {
@@ -111,8 +132,7 @@ export class Positions implements PositionTables {
   }
 }
 
-const table: t.Codec<Packable> = { encode: (packed) => packed, decode: (packed) => packed };
-const storedTables = t.record({ groups: table, consumers: table });
+const storedTables = t.record({ groups: t.packed, consumers: t.packed });
 const storedState = t.record({
   last: t.whole,
   summarizedAt: t.whole,

@@ -27,7 +27,7 @@ import type {
   RequestOf,
 } from "../../../lib/queue/protocol/mod.ts";
 import type { Call } from "../../../lib/consensus/net/rpc.ts";
-import { Applier, batchOf } from "../partition/support.ts";
+import { Applier, batchOf, keptBy } from "../partition/support.ts";
 import { type Managers, managersWith } from "../manager/manager_fixture.ts";
 
 export const GROUP = "g";
@@ -367,7 +367,7 @@ export class World {
       case "broker.committed_offset": {
         const { group, born } = request as RequestOf<typeof committedOffsetMethod>;
         const { startOffset, endOffset } = machine;
-        const offset = machine.keptBy(group, born)?.offset ?? null;
+        const offset = keptBy(machine, group, born)?.offset ?? null;
         return { offset, startOffset, endOffset, lag: machine.messagesFrom(offset ?? startOffset) };
       }
       default:

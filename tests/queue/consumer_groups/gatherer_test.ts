@@ -1,6 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
-import { Gatherer } from "../../../lib/queue/members/gatherer.ts";
+import { Gatherer } from "../../../lib/base/gatherer.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 
 /** A gatherer whose commands take 5 ms, with a pause of 100 ms; `batches` is what it ran. */

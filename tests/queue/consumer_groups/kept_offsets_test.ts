@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { groupAnswer } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { orCode } from "../../refusals.ts";
-import { Applier } from "../partition/support.ts";
+import { Applier, keptBy } from "../partition/support.ts";
 
 /** A machine and what Kafka clients do to it. */
 function started() {
@@ -33,19 +33,19 @@ function started() {
 Deno.test("the last offset that a Kafka client keeps counts, with its remark", () => {
   const { machine, keep } = started();
   assertEquals(keep(3, 12, "a remark"), { offset: 12 }, "also beyond the partition's end");
-  assertEquals(machine.keptBy("g", 1)?.metadata, "a remark");
+  assertEquals(keptBy(machine, "g", 1)?.metadata, "a remark");
   assertEquals(keep(3, 7), { offset: 7 });
-  assertEquals(machine.keptBy("g", 1), {
+  assertEquals(keptBy(machine, "g", 1), {
     generation: 3,
     member: "kafka",
     offset: 7,
     metadata: null,
     leaderEpoch: null,
   });
-  assertEquals(machine.keptBy("g", 1)?.offset ?? null, 7);
+  assertEquals(keptBy(machine, "g", 1)?.offset ?? null, 7);
   assertEquals(keep(3, null), { offset: null });
-  assertEquals(machine.keptBy("g", 1)?.offset ?? null, null);
-  assertEquals(machine.keptBy("g", 4), null, "the group was made again");
+  assertEquals(keptBy(machine, "g", 1)?.offset ?? null, null);
+  assertEquals(keptBy(machine, "g", 4), null, "the group was made again");
 });
 
 Deno.test("one fence serves Kafka clients and trilog's own", () => {
@@ -63,6 +63,6 @@ Deno.test("remarks are in the partition's snapshot", () => {
   keep(3, 5, "größer");
   const restored = new PartitionMachine();
   restored.restore(machine.snapshot());
-  assertEquals(restored.keptBy("g", 1), machine.keptBy("g", 1));
+  assertEquals(keptBy(restored, "g", 1), keptBy(machine, "g", 1));
   assertEquals(restored.snapshot(), machine.snapshot());
 });

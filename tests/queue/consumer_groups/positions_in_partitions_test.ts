@@ -10,7 +10,7 @@ import {
   summaryAnswer,
 } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { Applier, batchOf } from "../partition/support.ts";
+import { Applier, batchOf, keptBy } from "../partition/support.ts";
 
 const PART_BYTES = 512 * 1024;
 
@@ -133,7 +133,7 @@ Deno.test("a summary that a position command has overtaken is void everywhere, w
     twins.command(commit, emptied);
     assertEquals(twins.summarize(asOf), false);
     assertEquals(twins.other.machine.isExact(), !emptied);
-    assertEquals(twins.whole.machine.keptBy("g", 0)?.offset ?? null, 0);
+    assertEquals(keptBy(twins.whole.machine, "g", 0)?.offset ?? null, 0);
     twins.batch(1);
     assertEquals(twins.summarize(asOf + 2), true, "batches do not matter");
     twins.assertEqual();
@@ -165,7 +165,7 @@ Deno.test("a large summary comes in parts, and counts when the last one is there
   // Another leader begins again.
   const again = summaryOf(machine, twins.whole.index);
   assertEquals(again.map(take), again.map((_, at) => at === again.length - 1));
-  assertEquals(twins.other.machine.keptBy("g3998", 0)?.offset ?? null, 3_998);
+  assertEquals(keptBy(twins.other.machine, "g3998", 0)?.offset ?? null, 3_998);
   twins.assertEqual();
 });
 
@@ -190,7 +190,7 @@ Deno.test("parts of two summaries never make one", () => {
   const [, ...later] = summaryOf(machine, twins.whole.index);
   assertEquals(later.length, 1);
   assertEquals(summaryAnswer.decode(twins.command(later[0])), { complete: false });
-  assertEquals(machine.keptBy("g0", 0)?.offset ?? null, 2);
+  assertEquals(keptBy(machine, "g0", 0)?.offset ?? null, 2);
   twins.assertEqual();
 });
 
@@ -218,10 +218,10 @@ Deno.test("a snapshot of a version without summaries is restored, and the next s
   restored.machine.restore(pack(fields.slice(0, 7)));
   restored.index = applier.index;
   const { machine } = restored;
-  assertEquals([machine.keptBy("g", 0)?.offset ?? null, machine.isExact()], [4, true]);
+  assertEquals([keptBy(machine, "g", 0)?.offset ?? null, machine.isExact()], [4, true]);
   const [summary] = summaryOf(applier.machine, applier.index);
   for (const one of [applier, restored]) {
     assertEquals(summaryAnswer.decode(one.command(summary)), { complete: true });
   }
-  assertEquals(machine.keptBy("g", 0)?.offset ?? null, 4);
+  assertEquals(keptBy(machine, "g", 0)?.offset ?? null, 4);
 });

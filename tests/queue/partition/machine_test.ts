@@ -19,7 +19,7 @@ import {
 } from "../../../lib/queue/partition/commands.ts";
 import { TimeIndex } from "../../../lib/queue/partition/time_index.ts";
 import { orCode, throwsWith } from "../../refusals.ts";
-import { Applier, batchOf, sentBy } from "./support.ts";
+import { Applier, batchOf, consumerIn, keptBy, sentBy } from "./support.ts";
 
 const fresh = () => new Applier(new PartitionMachine());
 const produced = (applier: Applier, batch: Uint8Array) =>
@@ -209,7 +209,7 @@ Deno.test("a request that comes late, after others of its consumer, takes nothin
     return orCode(() => dequeueAnswer.decode(answer));
   };
   applier.data(batchOf(3));
-  assertEquals(applier.machine.consumerTurn(1), 0);
+  assertEquals(consumerIn(applier.machine, 1).turn, 0);
   assertEquals(dequeue("early", 1), "stale_sequence");
   assertEquals(dequeue("a", 0), { offset: 0, skipped: 0 });
   assertEquals(dequeue("a", 0), { offset: 0, skipped: 0 }, "a repeat is none");
@@ -218,7 +218,7 @@ Deno.test("a request that comes late, after others of its consumer, takes nothin
   assertEquals(dequeue("a", 0), "stale_sequence");
   const restored = new PartitionMachine();
   restored.restore(applier.machine.snapshot());
-  assertEquals(restored.consumerTurn(1), 2);
+  assertEquals(consumerIn(restored, 1).turn, 2);
   assertEquals(dequeue("c", 2), { offset: 2, skipped: 0 });
 });
 
@@ -231,10 +231,10 @@ Deno.test("a consumer behind the log start learns once how much it missed", () =
   applier.data(batchOf(4));
   applier.data(batchOf(4));
   assertEquals(dequeue(1), { offset: 0, skipped: 0 });
-  assertEquals(applier.machine.messagesLeft(1), 7);
+  assertEquals(consumerIn(applier.machine, 1).left, 7);
   applier.command({ kind: "trim", index: 2 });
   assertEquals(applier.machine.startOffset, 4);
-  assertEquals(applier.machine.messagesLeft(1), 4);
+  assertEquals(consumerIn(applier.machine, 1).left, 4);
   assertEquals(dequeue(1), { offset: 4, skipped: 3 });
   assertEquals(dequeue(1), { offset: 5, skipped: 0 });
   assertEquals(dequeue(2), { offset: 4, skipped: 0 }, "a new one begins at what there is");
@@ -262,7 +262,7 @@ Deno.test("after a recovery with loss offsets go on above, and the gap is passed
   const { machine } = applier;
   assertEquals(machine.locate(50), { index: 3, baseOffset: 100, count: 2 });
   assertEquals([machine.startOffset, machine.endOffset], [0, 102]);
-  assertEquals(machine.messagesLeft(1), 4);
+  assertEquals(consumerIn(machine, 1).left, 4);
 });
 
 Deno.test("messages are deleted up to an offset within a batch", () => {
@@ -403,13 +403,13 @@ Deno.test("a group begins without an offset where a deleted group of its name le
   applier.data(batchOf(5));
   applier.command({ kind: "commit", ...claimant, offset: 4 });
   const { machine } = applier;
-  assertEquals([machine.keptBy("g", 3)?.offset ?? null, machine.keptBy("g", 4)?.offset ?? null], [
+  assertEquals([keptBy(machine, "g", 3)?.offset ?? null, keptBy(machine, "g", 4)?.offset ?? null], [
     4,
     null,
   ]);
   const forget = (below: number) => applier.command({ kind: "delete_group", group: "g", below });
   forget(3);
-  assertEquals(machine.keptBy("g", 2)?.offset ?? null, 4, "it was claimed in generation 3");
+  assertEquals(keptBy(machine, "g", 2)?.offset ?? null, 4, "it was claimed in generation 3");
   const later = { ...claimant, generation: 5, member: "n" };
   const answer = groupAnswer.decode(applier.command({ kind: "claim", born: 5, ...later }));
   assertEquals(answer, { offset: null });

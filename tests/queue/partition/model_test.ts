@@ -12,7 +12,7 @@ import {
 } from "../../../lib/queue/partition/commands.ts";
 import { orCode } from "../../refusals.ts";
 import { PartitionModel } from "./model.ts";
-import { Applier, batchOf, sentBy } from "./support.ts";
+import { Applier, batchOf, consumerIn, sentBy } from "./support.ts";
 
 const STEPS = 250;
 const SEEDS = 30;
@@ -81,7 +81,7 @@ class Comparison {
     }
     assertEquals([machine.startOffset, machine.endOffset], [this.model.start, this.model.end]);
     for (const [consumer, { next }] of this.model.consumers) {
-      assertEquals(machine.messagesLeft(consumer), offsets.filter((one) => one >= next).length);
+      assertEquals(consumerIn(machine, consumer).left, offsets.filter((one) => one >= next).length);
     }
   }
 

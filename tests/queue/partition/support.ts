@@ -5,6 +5,7 @@ import type { Packable } from "../../../lib/base/msgpack.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
 import type { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { encodeCommand, type PartitionCommand } from "../../../lib/queue/partition/commands.ts";
+import { positionIn } from "../../../lib/queue/partition/positions.ts";
 
 /** A batch of `count` small messages. */
 export function batchOf(count: number, options: FinishOptions = {}, timestampMs = 1_000) {
@@ -57,4 +58,15 @@ export function batchOfBytes(bytes: number): Uint8Array {
   const builder = new BatchBuilder();
   builder.add(null, new Uint8Array(bytes), 1);
   return builder.finish();
+}
+
+/** What a group made in generation `born` has committed, as brokers look it up. */
+export function keptBy({ positionsLeft }: PartitionMachine, group: string, born: number) {
+  return positionIn(positionsLeft, { group, consumer: null }, born).kept;
+}
+
+/** How many messages are left for a consumer of the HTTP API, and its turn. */
+export function consumerIn(machine: PartitionMachine, consumer: number) {
+  const { next, turn } = positionIn(machine.positionsLeft, { group: null, consumer });
+  return { left: machine.messagesFrom(next ?? machine.startOffset), turn };
 }
