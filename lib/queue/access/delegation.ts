@@ -6,7 +6,8 @@
 
 import * as t from "../../base/codec.ts";
 import type { Principal } from "../../consensus/net/credentials.ts";
-import type { Call } from "../../consensus/net/rpc.ts";
+import type { Call, RpcServer } from "../../consensus/net/rpc.ts";
+import { serve } from "../protocol/calls.ts";
 import { type Asker, askerFields } from "../protocol/homes.ts";
 import { type Method, method } from "../protocol/method.ts";
 
@@ -47,6 +48,14 @@ export function delegated(
       return answer.decode(result, name);
     },
   };
+}
+
+/** The managers' end of that. */
+export function serveDelegated(rpc: Pick<RpcServer, "handle" | "handler">): void {
+  serve(rpc, delegatedMethod, ({ method, params, ...asker }, call: Call) => {
+    const made = callOf(call, asker, method);
+    return rpc.handler(method, made.principal)(params, made);
+  }, "peers");
 }
 
 export function askerOf(principal: Principal, from: string): Asker {

@@ -3,7 +3,6 @@
 import { Changes } from "../../base/changes.ts";
 import type { Timer } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type {
   HeartbeatBrokerAnswer,
@@ -102,10 +101,9 @@ export class BrokerService {
     leadership.require("take heartbeat");
     this.refuseUnknown(replicaId);
     liveness.heard(replicaId, clock.monotonicMs());
-    const level = leadership.node.replica?.level ?? FIRST_LEVEL;
     const { intervalMs } = liveness.settings;
     if (!this.heartbeats.heard(replicaId, request)) {
-      return { intervalMs, assignments: null, level, resend: true };
+      return { intervalMs, assignments: null, level: leadership.level, resend: true };
     }
     this.reportNews();
     const nothingNew = () => machine.state.placementVersion <= assignmentVersion;
@@ -119,7 +117,7 @@ export class BrokerService {
     return {
       intervalMs,
       assignments: nothingNew() ? null : assignmentsView(machine.state, replicaId),
-      level: leadership.node.replica?.level ?? FIRST_LEVEL,
+      level: leadership.level,
       resend: false,
     };
   }

@@ -9,9 +9,7 @@ import {
   memberChangeCodec,
   memberStateCodec,
 } from "../../consensus/node/protocol.ts";
-import { nameOf } from "../access/access.ts";
 import type { MetadataMachine } from "../metadata/machine.ts";
-import { noteActs } from "../metadata/users.ts";
 import { type Handlers, serve } from "../protocol/calls.ts";
 import { method } from "../protocol/method.ts";
 import type { Gate } from "./gate.ts";
@@ -33,22 +31,19 @@ export const LEARN_MS = 2_500;
 export function serveManagerChanges(
   rpc: Handlers<Call>,
   machine: Pick<MetadataMachine, "state">,
-  leadership: Pick<Leadership, "run" | "node" | "rightsKnown">,
+  leadership: Pick<Leadership, "note" | "node" | "rightsKnown">,
   gate: Pick<Gate, "cluster">,
 ): void {
   serve(rpc, changeManagersMethod, async ({ requestId, deadlineMs, ...change }, call) => {
     await leadership.rightsKnown(call);
     gate.cluster(change, call);
-    const { principal, from, signal } = call;
     /** Each outcome of a request is noted once, however often the request is repeated. */
     const note = async (outcome: string) => {
       const id = `${outcome}-${requestId}`.slice(0, limits.nameCharacters);
-      if (machine.state.requests.has(id)) return;
-      const entry = { timeMs: 0, who: nameOf(principal), from, act: actOf(change), outcome };
-      await leadership.run(noteActs, { acts: [entry] }, id);
+      if (!machine.state.requests.has(id)) await leadership.note(call, actOf(change), outcome, id);
     };
     try {
-      const state = await leadership.node.membership.change(change, deadlineMs, signal);
+      const state = await leadership.node.membership.change(change, deadlineMs, call.signal);
       await note("done");
       return state;
     } catch (thrown) {

@@ -29,11 +29,6 @@ export class Gate {
 
   constructor(private readonly options: GateOptions) {}
 
-  /** Asks for a right for the topic that a request names. */
-  topic<Request>(right: Right, topicOf: (request: Request) => string): Check<Request> {
-    return (request, call) => this.require(call, right, topicOf(request));
-  }
-
   /** Asks for the right to administer the cluster. */
   readonly cluster: Check<unknown> = (_, call) => this.require(call, "admin", CLUSTER);
 

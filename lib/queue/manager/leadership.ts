@@ -6,7 +6,7 @@
 import type { Packable } from "../../base/msgpack.ts";
 import type { Clock } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { HIGHEST_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import { pack } from "../../base/msgpack.ts";
@@ -18,6 +18,7 @@ import type { RaftStatus } from "../../consensus/raft/types.ts";
 import { nameOf } from "../access/access.ts";
 import { type Command, decodeAnswer, encodeCommand, refuseLater } from "../metadata/command.ts";
 import type { MetadataMachine } from "../metadata/machine.ts";
+import { noteActs } from "../metadata/users.ts";
 import type { CommandMethod, Consistency } from "../protocol/mod.ts";
 import type { Identified } from "../protocol/method.ts";
 import { type Handlers, serve } from "../protocol/calls.ts";
@@ -92,6 +93,11 @@ export class Leadership {
     return term;
   }
 
+  /** The cluster's, as far as this manager has applied. */
+  get level(): number {
+    return this.node.replica?.level ?? FIRST_LEVEL;
+  }
+
   /** Throws `not_leader` with the leader's address; or `unavailable` where it is just elected. */
   require(act: string): void {
     if (this.term !== null) return;
@@ -125,6 +131,12 @@ export class Leadership {
     const actor = isAct ? { who: nameOf(call.principal), from: call.from } : null;
     const bytes = encodeCommand(command, fields, requestId, actor);
     return decodeAnswer(command, await this.node.service.command(bytes, timeFor(call)));
+  }
+
+  /** Enters an act that is no command of the managers into the audit log, once for each `id`. */
+  async note({ principal, from }: Call, act: string, outcome: string, id: string): Promise<void> {
+    const acts = [{ timeMs: 0, who: nameOf(principal), from, act, outcome }];
+    await this.run(noteActs, { acts }, id.slice(0, limits.nameCharacters));
   }
 
   /** Resolves when the state here is as new as any that was acknowledged before. */

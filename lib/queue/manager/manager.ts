@@ -17,7 +17,9 @@ import { every } from "../../base/periodic.ts";
 import type { Call, RpcServer } from "../../consensus/net/rpc.ts";
 import type { LevelService } from "../../consensus/node/level_service.ts";
 import type { NodeStatus } from "../../consensus/node/protocol.ts";
+import { serveDelegated } from "../access/delegation.ts";
 import { declare, foundedCluster, initialise } from "../metadata/brokers.ts";
+import type { Command } from "../metadata/command.ts";
 import { fewestCopies, setFewestCopies } from "../metadata/copies.ts";
 import { drain, removeBroker } from "../metadata/drains.ts";
 import { GroupCoordinator } from "../members/group_coordinator.ts";
@@ -27,23 +29,21 @@ import { place } from "../metadata/moves.ts";
 import { numberNodes } from "../metadata/node_numbers.ts";
 import { aboveAllSeen, recover } from "../metadata/recoveries.ts";
 import { keepSilences } from "../metadata/silences.ts";
+import { configureTopic, createConfiguredTopic, deletedTopics } from "../metadata/topic_options.ts";
 import { alterTopic, createTopic, deleteTopic } from "../metadata/topics.ts";
 import { brokerStatuses, brokersView, partitionStatuses, topicsView } from "../metadata/views.ts";
 import * as protocol from "../protocol/mod.ts";
-import { serve } from "../protocol/calls.ts";
+import { type Reach, serve } from "../protocol/calls.ts";
 import { Access, CLUSTER } from "../access/access.ts";
 import type { HomesAccess } from "../client/homes.ts";
 import { BrokerService } from "./broker_service.ts";
 import { serveManagerChanges } from "./change_managers.ts";
-import { serveDelegated } from "./delegation.ts";
 import { Gate } from "./gate.ts";
 import { serveLevel } from "./cluster_level.ts";
-import { serveHistory } from "./history_service.ts";
-import { Leadership, type ManagerNode, serveCommand } from "./leadership.ts";
+import { type Check, Leadership, type ManagerNode, serveCommand } from "./leadership.ts";
 import { Liveness, type LivenessSettings } from "./liveness.ts";
 import { MovedGroups } from "./moved_groups.ts";
 import { RegistrationUses, serveRegistrations } from "./registration_service.ts";
-import { serveTopicOptions } from "./topic_options_service.ts";
 import { UpkeepService, type UpkeepSettings } from "./upkeep_service.ts";
 import { UserService } from "./user_service.ts";
 
@@ -68,6 +68,9 @@ export interface ManagerOptions {
   /** The way to the homes of groups, which coordinate these from level 2 on. */
   readonly homes?: HomesAccess;
 }
+
+type Named = { readonly name: string };
+type NewTopic = protocol.RequestOf<typeof protocol.createTopicMethod>;
 
 /** The metadata of so many partitions take no time worth mentioning. */
 const FEW_PARTITIONS = 64;
@@ -177,7 +180,7 @@ export class Manager {
   }
 
   /** The same, unless the client has it already. */
-  private async metadataUpdate(
+  private async update(
     request: protocol.MetadataUpdateRequest,
     call: Call,
   ): Promise<protocol.MetadataUpdate> {
@@ -219,38 +222,49 @@ export class Manager {
     };
   }
 
+  private serve<Request, Answer>(
+    method: protocol.Method<Request, Answer>,
+    run: (request: Request, call: Call) => Answer | Promise<Answer>,
+    reach?: Reach,
+  ): void {
+    serve(this.options.rpc, method, run, reach);
+  }
+
+  private serveCommand<Fields, Answer>(
+    method: protocol.CommandMethod<Fields, Answer>,
+    command: Command<Fields, Answer>,
+    check: Check<Fields & protocol.Identified>,
+  ): void {
+    serveCommand(this.options.rpc, this.leadership, method, command, check);
+  }
+
   private serveAll(): void {
-    const { rpc, machine } = this.options;
+    const { rpc, machine, levels } = this.options;
     const { leadership, brokers, gate } = this;
-    serve(rpc, protocol.metadataMethod, (request, call: Call) => this.metadata(request, call));
-    serve(
-      rpc,
-      protocol.metadataUpdateMethod,
-      (request, call: Call) => this.metadataUpdate(request, call),
-    );
-    serve(
-      rpc,
-      protocol.clusterStatusMethod,
-      ({ consistency }, call: Call) => this.status(consistency, call),
-    );
+    this.serve(protocol.metadataMethod, (request, call) => this.metadata(request, call));
+    this.serve(protocol.metadataUpdateMethod, (request, call) => this.update(request, call));
+    this.serve(protocol.clusterStatusMethod, (asked, call) => this.status(asked.consistency, call));
     this.serveTopics();
-    serveHistory(rpc, machine);
-    serveCommand(rpc, leadership, protocol.movePartitionMethod, place, gate.cluster);
-    serveCommand(rpc, leadership, protocol.drainBrokerMethod, drain, gate.cluster);
-    serveCommand(rpc, leadership, protocol.removeBrokerMethod, removeBroker, gate.cluster);
-    serve(rpc, protocol.recoverPartitionMethod, async (request, call: Call) => {
+    this.serve(protocol.historyMethod, ({ afterMs }) => {
+      const { list } = machine.state.history;
+      const first = list.findIndex(({ timeMs }) => timeMs > afterMs);
+      return { moments: first < 0 ? [] : list.slice(first) };
+    });
+    this.serveCommand(protocol.movePartitionMethod, place, gate.cluster);
+    this.serveCommand(protocol.drainBrokerMethod, drain, gate.cluster);
+    this.serveCommand(protocol.removeBrokerMethod, removeBroker, gate.cluster);
+    this.serve(protocol.recoverPartitionMethod, async (request, call) => {
       await leadership.rightsKnown(call);
       gate.cluster(request, call);
       const { requestId, ...fields } = aboveAllSeen(machine.state, request);
       return await leadership.run(recover, fields, requestId, call);
     });
-    serve(
-      rpc,
+    this.serve(
       protocol.nodeNumbersMethod,
-      (_, call: Call) => leadership.run(numberNodes, {}, "", call),
+      (_, call) => leadership.run(numberNodes, {}, "", call),
       "peers",
     );
-    serve(rpc, protocol.rebalanceMethod, async (_, call: Call) => {
+    this.serve(protocol.rebalanceMethod, async (_, call) => {
       leadership.require("rebalance");
       await leadership.barrier(call);
       gate.cluster(null, call);
@@ -259,34 +273,48 @@ export class Manager {
     });
     serveRegistrations(rpc, machine, leadership, gate, this.registrationUses);
     serveManagerChanges(rpc, machine, leadership, gate);
-    if (this.options.levels !== undefined) {
-      serveLevel(rpc, machine, leadership, gate, this.options.levels);
-    }
+    if (levels !== undefined) serveLevel(rpc, machine, leadership, gate, levels);
     serveDelegated(rpc);
-    serve(rpc, protocol.registerBrokerMethod, (request) => brokers.register(request), "peers");
-    serve(
-      rpc,
-      protocol.heartbeatBrokerMethod,
-      (request, call: Call) => brokers.heartbeat(request, call),
-      "peers",
-    );
+    this.serve(protocol.registerBrokerMethod, (request) => brokers.register(request), "peers");
+    this.serve(protocol.heartbeatBrokerMethod, brokers.heartbeat.bind(brokers), "peers");
   }
 
   private serveTopics(): void {
-    const { rpc, machine } = this.options;
+    const { machine } = this.options;
     const { leadership, gate } = this;
-    const mayAdminister = gate.topic("admin", ({ name }: { readonly name: string }) => name);
-    const ownTopic = (request: { readonly name: string }, call: Call) => {
+    const mayAdminister: Check<Named> = ({ name }, call) => gate.require(call, "admin", name);
+    const ownTopic: Check<Named> = (request, call) => {
       mayAdminister(request, call);
       if (request.name === protocol.HOMES_TOPIC) throw isInternal();
     };
-    serveCommand(rpc, leadership, protocol.createTopicMethod, createTopic, (request, call) => {
-      ownTopic(request, call);
+    const withRoom = (check: Check<Named>): Check<NewTopic> => (request, call) => {
+      check(request, call);
       // A repeat takes no room: that of the first one may have been the last.
       if (machine.state.requests.has(request.requestId)) return;
       gate.requireRoom(request.name, request.partitions);
+    };
+    this.serveCommand(protocol.createTopicMethod, createTopic, withRoom(ownTopic));
+    this.serveCommand(
+      protocol.createConfiguredTopicMethod,
+      createConfiguredTopic,
+      withRoom(mayAdminister),
+    );
+    this.serveCommand(protocol.alterTopicMethod, alterTopic, (request, call) => {
+      ownTopic(request, call);
+      gate.requireRoom(request.name, (request.partitions ?? 0) - this.partitionsOf([request.name]));
     });
-    serve(rpc, protocol.openHomesMethod, async ({ topics }, call: Call) => {
+    this.serveCommand(protocol.configureTopicMethod, configureTopic, mayAdminister);
+    this.serveCommand(protocol.deleteTopicMethod, deleteTopic, ownTopic);
+    this.serve(protocol.topicOptionsMethod, async ({ consistency }, call) => {
+      await leadership.barrier(call, consistency);
+      const { state } = machine;
+      const topics = [...state.topicOptions.keys()].sort();
+      return {
+        topics: topics.map((topic) => ({ topic, options: state.topicOptions.get(topic)! })),
+        deleted: deletedTopics(state, leadership.stampMs()),
+      };
+    });
+    this.serve(protocol.openHomesMethod, async ({ topics }, call) => {
       await leadership.rightsKnown(call);
       for (const topic of topics.length > 0 ? topics : [CLUSTER]) {
         gate.require(call, "consume", topic);
@@ -294,12 +322,6 @@ export class Manager {
       await this.openHomes(call);
       return {};
     });
-    serveCommand(rpc, leadership, protocol.alterTopicMethod, alterTopic, (request, call) => {
-      ownTopic(request, call);
-      gate.requireRoom(request.name, (request.partitions ?? 0) - this.partitionsOf([request.name]));
-    });
-    serveCommand(rpc, leadership, protocol.deleteTopicMethod, deleteTopic, ownTopic);
-    serveTopicOptions(rpc, machine, leadership, gate);
   }
 
   /** Groups are used for the first time: their homes are made like a topic. */
@@ -308,7 +330,7 @@ export class Manager {
     await leadership.barrier(call);
     if (this.options.machine.state.topics.has(protocol.HOMES_TOPIC)) return;
     // Older brokers would take the homes of groups for partitions.
-    if ((leadership.node.replica?.level ?? FIRST_LEVEL) < protocol.HOMES_SINCE) throw tooLow();
+    if (leadership.level < protocol.HOMES_SINCE) throw tooLow();
     const settings = { retentionBytes: 0, retentionMs: 0 };
     const topic = { name: protocol.HOMES_TOPIC, partitions: protocol.HOMES, settings };
     try {
@@ -324,7 +346,7 @@ export class Manager {
     const { cluster, members } = node.status();
     const voters = members.filter(({ role }) => role === "voter").length;
     const fewest = fewestCopies(state, voters);
-    const level = node.replica?.level ?? FIRST_LEVEL;
+    const { level } = this.leadership;
     if (level < (node.foundedLevel ?? FIRST_LEVEL)) return;
     const settled = level >= 2 && fewest !== state.fewestCopies
       ? this.leadership.run(setFewestCopies, { term, fewest })

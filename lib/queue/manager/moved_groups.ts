@@ -5,7 +5,6 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import { nameOf } from "../access/access.ts";
@@ -18,7 +17,6 @@ import { deleteGroup } from "../metadata/group_removal.ts";
 import { GENERATIONS, reserveGeneration } from "../metadata/groups.ts";
 import { encodeForEntry, forgetGroups } from "../metadata/moved_groups.ts";
 import { type MetadataState, sortedValues } from "../metadata/state.ts";
-import { noteActs } from "../metadata/users.ts";
 import {
   deleteGroupMethod,
   type GroupAssignment,
@@ -84,8 +82,7 @@ export class MovedGroups {
 
   /** Whether homes coordinate groups, as far as this manager knows. */
   private get areMoved(): boolean {
-    const { replica } = this.options.leadership.node;
-    return (replica?.level ?? FIRST_LEVEL) >= HOMES_SINCE;
+    return this.options.leadership.level >= HOMES_SINCE;
   }
 
   /** Whether homes may have taken groups over: what a request finds here after a wait says nothing. */
@@ -188,19 +185,15 @@ export class MovedGroups {
   private noteOf<Request>(
     { name }: Method<Request, unknown>,
     request: Request,
-    { principal, from }: Call,
+    call: Call,
   ): ((outcome: string) => Promise<unknown>) | null {
     const { leadership, machine } = this.options;
-    const act = principal.kind === "peer"
+    const act = call.principal.kind === "peer"
       ? null
       : audited.get(name)?.audit?.(request, machine.state as MetadataState) ?? null;
     if (act === null) return null;
     const { requestId } = request as { readonly requestId: string };
-    const noteId = `noted-${requestId}`.slice(0, limits.nameCharacters);
-    return (outcome) => {
-      const entry = { timeMs: 0, who: nameOf(principal), from, act, outcome };
-      return leadership.run(noteActs, { acts: [entry] }, noteId);
-    };
+    return (outcome) => leadership.note(call, act, outcome, `noted-${requestId}`);
   }
 
   private async kept(home: number, after: string): Promise<KeptGroups> {

@@ -1,6 +1,6 @@
 /** What the leading manager moves by itself, and on an operator's wish; `upkeep.ts` plans it. */
 
-import { toTrilogError } from "../../base/errors.ts";
+import { Chores } from "../../base/chores.ts";
 import type { RebalanceAnswer } from "../protocol/mod.ts";
 import { rearrange, type Rearrangement } from "../metadata/moves.ts";
 import type { ServiceContext } from "./leadership.ts";
@@ -36,13 +36,14 @@ export class UpkeepService {
   /** When each dead broker was first seen dead in this leadership. */
   private readonly deadMs = new Map<string, number>();
   private wishedUntilMs = -Infinity;
-  private moving = false;
+  private readonly moving: Chores;
   private plannedMs = -Infinity;
   private movedMs = -Infinity;
   /** Room for new copies at that time; below 0 while a large one is under way. */
   private room = { bytes: COPY_BYTES_TOGETHER, atMs: 0 };
 
   constructor(private readonly options: UpkeepServiceOptions) {
+    this.moving = new Chores(options.logger, "could not move replicas");
     options.leadership.onChange(() => {
       this.deadMs.clear();
       this.wishedUntilMs = -Infinity;
@@ -53,7 +54,7 @@ export class UpkeepService {
   look(term: number): void {
     this.noticeDead();
     const nowMs = this.options.clock.monotonicMs();
-    if (this.moving || nowMs - this.plannedMs < this.pauseMs(nowMs)) return;
+    if (this.moving.isBusy() || nowMs - this.plannedMs < this.pauseMs(nowMs)) return;
     this.plannedMs = nowMs;
     const moves = this.plan(AT_ONCE);
     if (moves.length === 0) return;
@@ -61,13 +62,7 @@ export class UpkeepService {
     const { logger, leadership } = this.options;
     this.countCopies(moves);
     logger.info("moving replicas", { groups: moves.map(({ groupId }) => groupId).join(",") });
-    this.moving = true;
-    leadership.run(rearrange, { term, moves }).catch((thrown) => {
-      // The next look plans again.
-      logger.debug("could not move replicas", { reason: toTrilogError(thrown).message });
-    }).finally(() => {
-      this.moving = false;
-    });
+    this.moving.begin(() => leadership.run(rearrange, { term, moves }));
   }
 
   /** A plan looks at all partitions: where they are thousands and none moves, it is made seldom. */

@@ -39,7 +39,7 @@ import {
 } from "../../../lib/queue/metadata/views.ts";
 import { type Call, RpcServer } from "../../../lib/consensus/net/rpc.ts";
 import { Access, CLUSTER, type Right } from "../../../lib/queue/access/access.ts";
-import { serveDelegated } from "../../../lib/queue/manager/delegation.ts";
+import { serveDelegated } from "../../../lib/queue/access/delegation.ts";
 import { serve } from "../../../lib/queue/protocol/calls.ts";
 import { type Entry, EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { type Cluster, clusterOf } from "../metadata/fixture.ts";
