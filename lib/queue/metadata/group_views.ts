@@ -111,33 +111,22 @@ function printable(text: string): string {
 function summaryView(state: GroupsView, group: ConsumerGroup): GroupSummary {
   const { name, strategy, born, generation, members, partitions, topics } = group;
   const moving = partitions.some(({ owner, target }) => owner !== target);
+  const common = { name, born, generation, topics: topics.filter((one) => state.topics.has(one)) };
   const kafka = state.kafkaGroups.get(name);
-  if (kafka !== undefined && members.length === 0) {
-    const assigned = kafka.members.flatMap(({ assignment }) =>
-      assignedPartitions(kafka.protocolType, assignment)
-    );
-    const isStable = kafka.state === "stable";
-    return {
-      name,
-      state: kafka.members.length === 0 ? "empty" : isStable ? "stable" : "rebalancing",
-      strategy: "kafka",
-      born,
-      generation,
-      members: kafka.members.length,
-      partitions: assigned.length,
-      topics: topics.filter((topic) => state.topics.has(topic)),
-    };
+  if (kafka === undefined || members.length > 0) {
+    const counts = { members: members.length, partitions: partitions.length };
+    return { ...common, ...counts, strategy, state: stateOf(members.length, !moving) };
   }
-  return {
-    name,
-    state: members.length === 0 ? "empty" : moving ? "rebalancing" : "stable",
-    strategy,
-    born,
-    generation,
-    members: members.length,
-    partitions: partitions.length,
-    topics: topics.filter((topic) => state.topics.has(topic)),
-  };
+  const assigned = kafka.members.flatMap(({ assignment }) =>
+    assignedPartitions(kafka.protocolType, assignment)
+  );
+  const counts = { members: kafka.members.length, partitions: assigned.length };
+  const isStable = kafka.state === "stable";
+  return { ...common, ...counts, strategy: "kafka", state: stateOf(counts.members, isStable) };
+}
+
+function stateOf(members: number, isStable: boolean): GroupSummary["state"] {
+  return members === 0 ? "empty" : isStable ? "stable" : "rebalancing";
 }
 
 /** Null for a partition of a topic that was deleted. */

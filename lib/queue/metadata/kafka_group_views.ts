@@ -1,5 +1,6 @@
 /** PURE. Consumer groups as Kafka clients see them, made from the metadata. */
 
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { KafkaGroupView } from "../protocol/mod.ts";
 import type { ConsumerGroup } from "./group_records.ts";
 import type { GroupsView } from "./group_state.ts";
@@ -46,8 +47,8 @@ function groupView(state: GroupsView, group: ConsumerGroup): KafkaGroupView {
       instance,
       client,
       host: "",
-      metadata: NOTHING,
-      assignment: NOTHING,
+      metadata: EMPTY_BYTES,
+      assignment: EMPTY_BYTES,
     }));
     return { ...common, state: "stable", protocolType: OWN_TYPE, protocol: strategy, members };
   }
@@ -60,15 +61,13 @@ function groupView(state: GroupsView, group: ConsumerGroup): KafkaGroupView {
   return { ...common, state: kafka.state, protocolType, protocol, members: membersOf(kafka) };
 }
 
-const NOTHING = new Uint8Array(0);
-
 function membersOf({ members, protocol }: KafkaGroup): KafkaGroupView["members"] {
   return members.map(({ joined: { id, instance, client, host, protocols }, assignment }) => ({
     id,
     instance,
     client,
     host,
-    metadata: protocols.find(({ name }) => name === protocol)?.metadata ?? NOTHING,
+    metadata: protocols.find(({ name }) => name === protocol)?.metadata ?? EMPTY_BYTES,
     assignment,
   }));
 }

@@ -15,9 +15,8 @@ import { groupCodec, undatedGroupCodec } from "./group_records.ts";
 import { kafkaGroupCodec } from "./kafka_group_records.ts";
 import { nodeNumber } from "../protocol/node_numbers.ts";
 import { topicOptions as optionsCodec } from "../protocol/topic_options.ts";
-import { type Registration, registrationCodec } from "./registration_records.ts";
+import { registrationCodec } from "./registration_records.ts";
 import { ownCopy } from "./users.ts";
-import { silenceCodec } from "./silences.ts";
 import {
   brokerCodec,
   type MetadataState,
@@ -74,18 +73,7 @@ const cluster: Section = {
   load: (state, saved) => Object.assign(state, clusterCodec.decode(saved, "cluster section")),
 };
 
-const counter = t.record({ purpose: t.name, next: t.whole });
-
-const counters = listSection(
-  "counters",
-  counter,
-  (state) =>
-    [...state.counters.keys()].sort().map((purpose) => ({
-      purpose,
-      next: state.counters.get(purpose)!,
-    })),
-  (state, { purpose, next }) => state.counters.set(purpose, next),
-);
+const counters = valueSection("counters", t.name, t.whole, (state) => state.counters);
 
 const brokers = listSection(
   "brokers",
@@ -107,16 +95,7 @@ const topics: Section = {
 };
 
 const topicOptions: Section = {
-  ...listSection(
-    "topic_options",
-    t.record({ topic: t.name, options: optionsCodec }),
-    (state) =>
-      [...state.topicOptions.keys()].sort().map((topic) => ({
-        topic,
-        options: state.topicOptions.get(topic)!,
-      })),
-    (state, { topic, options }) => state.topicOptions.set(topic, options),
-  ),
+  ...valueSection("topic_options", t.name, optionsCodec, (state) => state.topicOptions),
   isOptional: true,
 };
 
@@ -168,24 +147,8 @@ const requests: Section = {
   },
 };
 
-const producers = listSection(
-  "producers",
-  registrationCodec,
-  (state) => sortedById(state.producers),
-  (state, producer) => state.producers.set(producer.id, producer),
-);
-
-const consumers = listSection(
-  "consumers",
-  registrationCodec,
-  (state) => sortedById(state.consumers),
-  (state, consumer) => state.consumers.set(consumer.id, consumer),
-);
-
-/** A record that was replaced may be at another place in the map's order. */
-function sortedById(map: ReadonlyMap<number, Registration>): Registration[] {
-  return [...map.values()].sort((left, right) => left.id - right.id);
-}
+const producers = recordSection("producers", registrationCodec, "id", (state) => state.producers);
+const consumers = recordSection("consumers", registrationCodec, "id", (state) => state.consumers);
 
 const groupList = t.list(groupCodec);
 const undatedGroupList = t.list(undatedGroupCodec);
@@ -203,41 +166,25 @@ const groups: Section = {
   },
 };
 
-const kafkaGroups = listSection(
+const kafkaGroups = recordSection(
   "kafka_groups",
   kafkaGroupCodec,
-  (state) => sortedValues(state.kafkaGroups),
-  (state, group) => state.kafkaGroups.set(group.name, group),
+  "name",
+  (state) => state.kafkaGroups,
 );
 
 const draining = setSection("draining", (state) => state.draining);
 const removed = setSection("removed", (state) => state.removed);
 const pinned = setSection("pinned", (state) => state.pinned);
 
-const recoveries = listSection(
+const recoveries = recordSection(
   "recoveries",
   recoveryCodec,
-  (state) => sortedValues(state.recoveries),
-  (state, recovery) => state.recoveries.set(recovery.groupId, recovery),
+  "groupId",
+  (state) => state.recoveries,
 );
-
-const silences = listSection(
-  "silences",
-  silenceCodec,
-  (state) =>
-    [...state.silences.keys()].sort().map((replicaId) => ({
-      replicaId,
-      silentMs: state.silences.get(replicaId)!,
-    })),
-  (state, { replicaId, silentMs }) => state.silences.set(replicaId, silentMs),
-);
-
-const nodeNumbers = listSection(
-  "node_numbers",
-  nodeNumber,
-  (state) => sortedValues(state.nodeNumbers),
-  (state, node) => state.nodeNumbers.set(node.id, node),
-);
+const silences = valueSection("silences", t.token, t.whole, (state) => state.silences);
+const nodeNumbers = recordSection("node_numbers", nodeNumber, "id", (state) => state.nodeNumbers);
 
 const users = listSection(
   "users",
@@ -262,6 +209,37 @@ const history: Section = {
   ),
   isOptional: true,
 };
+
+/** Of a map whose records hold their keys. One that was replaced may be at another place in it. */
+function recordSection<Item, Field extends keyof Item>(
+  sectionName: string,
+  codec: t.Codec<Item>,
+  key: Field,
+  mapOf: (state: MetadataState) => Map<Item[Field], Item>,
+): Section {
+  return listSection(
+    sectionName,
+    codec,
+    (state) => [...mapOf(state).values()].sort((left, right) => left[key] < right[key] ? -1 : 1),
+    (state, item) => mapOf(state).set(item[key], item),
+  );
+}
+
+/** Of a map from names to values, as pairs. */
+function valueSection<Value>(
+  sectionName: string,
+  key: t.Codec<string>,
+  value: t.Codec<Value>,
+  mapOf: (state: MetadataState) => Map<string, Value>,
+): Section {
+  return listSection(
+    sectionName,
+    t.record<{ key: string; value: Value }>({ key, value }),
+    (state) =>
+      [...mapOf(state).keys()].sort().map((key) => ({ key, value: mapOf(state).get(key)! })),
+    (state, { key, value }) => mapOf(state).set(key, value),
+  );
+}
 
 function setSection(
   sectionName: string,

@@ -7,7 +7,7 @@
 import * as t from "../../base/codec.ts";
 import { decidedChange } from "./command.ts";
 
-export const silenceCodec = t.record({
+const silenceCodec = t.record({
   replicaId: t.token,
   /** Milliseconds that leaders have counted; 0: it was heard again. */
   silentMs: t.whole,

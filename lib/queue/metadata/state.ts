@@ -130,95 +130,72 @@ export interface BrokerLoad {
   readonly leaders: number;
 }
 
-/** What numbers are given out for; see {@link MetadataView.counters}. */
+/** What numbers are given out for; see {@link MetadataState.counters}. */
 export const numbered = ["topic", "producer", "consumer", "generation", "users", "node"] as const;
 type Numbered = typeof numbered[number];
 
-/** The state for readers: only the command files change it. */
-export interface MetadataView {
-  /** Empty before the cluster is initialised. */
-  readonly clusterId: string;
-  /** Rises with each change that clients can see. */
-  readonly version: number;
-  /** The version of the last change that brokers must act on. */
-  readonly placementVersion: number;
-  /** Next numbers to hand out, by purpose; never go back. */
-  readonly counters: ReadonlyMap<string, number>;
-  readonly brokers: ReadonlyMap<string, Broker>;
-  readonly topics: ReadonlyMap<string, Topic>;
-  /** Settings beside retention, of topics that have some; sorted by name. */
-  readonly topicOptions: ReadonlyMap<string, readonly TopicOption[]>;
-  /** Stamps of deletions that this manager has applied, by name: no part of the state. */
-  readonly deletedTopics: ReadonlyMap<string, number>;
-  readonly tombstones: ReadonlyMap<string, Tombstone>;
-  readonly requests: ReadonlyMap<string, AnsweredRequest>;
-  /** By id, which is the order in which they were made. */
-  readonly producers: ReadonlyMap<number, Registration>;
-  readonly consumers: ReadonlyMap<number, Registration>;
-  readonly groups: ReadonlyMap<string, ConsumerGroup>;
-  /** Members of those that Kafka clients consume in, or did last. */
-  readonly kafkaGroups: ReadonlyMap<string, KafkaGroup>;
-  /** Names of brokers that are being emptied. */
-  readonly draining: ReadonlySet<string>;
-  /** Identities of brokers that were removed from the cluster: never admitted again. */
-  readonly removed: ReadonlySet<string>;
-  /** Groups that a person placed: they are not moved just to even out the load. */
-  readonly pinned: ReadonlySet<string>;
-  /** The last recovery of each group that had one. */
-  readonly recoveries: ReadonlyMap<string, Recovery>;
-  /** Milliseconds of silence that leaders have counted, of living brokers, by replica id. */
-  readonly silences: ReadonlyMap<string, number>;
-  /** Numbers of brokers by name, for protocols that identify servers by a number. */
-  readonly nodeNumbers: ReadonlyMap<string, NodeNumber>;
-  readonly users: ReadonlyMap<string, UserRecord>;
-  /** Administrative acts, oldest first. */
-  readonly audit: readonly AuditEntry[];
-  /** How the cluster was; see `history.ts`. */
-  readonly history: Pick<Moments, "list">;
-  /** Partitions may have no fewer replicas; see `copies.ts`. */
-  readonly fewestCopies: number;
-  /** Partitions of all topics. */
-  readonly partitionCount: number;
-  /** Brokers sorted by id. */
-  sortedBrokers(): Broker[];
-  /** Topics sorted by name. */
-  sortedTopics(): Topic[];
-  brokerOf(replicaId: string): Broker | undefined;
-  partitionOf(groupId: string): PlacedPartition | undefined;
-  loadOf(replicaId: string, kind: PartitionKind): BrokerLoad;
-  /** How many members a consumer group has, whatever clients they are. */
-  memberCount(group: string): number;
-  /** See `GroupsView`. */
-  readonly groupsShare: number;
-}
+type Changing =
+  | "nextNumber"
+  | "touch"
+  | "noteDeletion"
+  | `set${string}`
+  | `remove${"Broker" | "Topic" | "Group"}`;
+type ForReaders<Part> = Part extends Map<infer Key, infer Value> ? ReadonlyMap<Key, Value>
+  : Part extends Set<infer Item> ? ReadonlySet<Item>
+  : Part extends (infer Item)[] ? readonly Item[]
+  : Part extends Moments ? Pick<Moments, "list">
+  : Part;
 
-export class MetadataState implements MetadataView {
-  readonly groupsShare = 1;
+/** The state for readers: only the command files change it. */
+export type MetadataView = {
+  readonly [Name in Exclude<keyof MetadataState, Changing>]: ForReaders<MetadataState[Name]>;
+};
+
+export class MetadataState {
+  /** See `GroupsView`. */
+  readonly groupsShare: number = 1;
+  /** Empty before the cluster is initialised. */
   clusterId = "";
+  /** Rises with each change that clients can see. */
   version = 0;
+  /** The version of the last change that brokers must act on. */
   placementVersion = 0;
+  /** Partitions may have no fewer replicas; see `copies.ts`. */
   fewestCopies: number = limits.partitionReplicas;
+  /** Next numbers to hand out, by purpose; never go back. */
   readonly counters = new Map<string, number>();
   readonly brokers = new Map<string, Broker>();
   readonly topics = new Map<string, Topic>();
+  /** Settings beside retention, of topics that have some; sorted by name. */
   readonly topicOptions = new Map<string, readonly TopicOption[]>();
+  /** Stamps of deletions that this manager has applied, by name: no part of the state. */
   readonly deletedTopics = new Map<string, number>();
   readonly tombstones = new Map<string, Tombstone>();
   readonly requests = new Map<string, AnsweredRequest>();
+  /** By id, which is the order in which they were made. */
   readonly producers = new Map<number, Registration>();
   readonly consumers = new Map<number, Registration>();
   readonly groups = new Map<string, ConsumerGroup>();
+  /** Members of those that Kafka clients consume in, or did last. */
   readonly kafkaGroups = new Map<string, KafkaGroup>();
+  /** Names of brokers that are being emptied. */
   readonly draining = new Set<string>();
+  /** Identities of brokers that were removed from the cluster: never admitted again. */
   readonly removed = new Set<string>();
+  /** Groups that a person placed: they are not moved just to even out the load. */
   readonly pinned = new Set<string>();
+  /** The last recovery of each group that had one. */
   readonly recoveries = new Map<string, Recovery>();
+  /** Milliseconds of silence that leaders have counted, of living brokers, by replica id. */
   readonly silences = new Map<string, number>();
+  /** Numbers of brokers by name, for protocols that identify servers by a number. */
   readonly nodeNumbers = new Map<string, NodeNumber>();
   readonly users = new Map<string, UserRecord>();
+  /** Administrative acts, oldest first. */
   readonly audit: AuditEntry[] = [];
+  /** How the cluster was; see `history.ts`. */
   readonly history = new Moments();
-  /** Derived, never stored, as are the fields below. */
+  /** Partitions of all topics. Derived, never stored, as are the fields below. */
   partitionCount = 0;
   /** By replica id. To count them for each of a thousand new topics would stop every manager. */
   private readonly loads = {
@@ -327,6 +304,7 @@ export class MetadataState implements MetadataView {
     return this.loads[kind].get(replicaId) ?? { replicas: 0, leaders: 0 };
   }
 
+  /** How many members a consumer group has, whatever clients they are. */
   memberCount(group: string): number {
     const own = this.groups.get(group)?.members.length ?? 0;
     return own + (this.kafkaGroups.get(group)?.members.length ?? 0);
