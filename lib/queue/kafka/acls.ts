@@ -6,7 +6,7 @@
 
 import { listUsersMethod } from "../protocol/mod.ts";
 import { type Grant, grantMethod, type Right } from "../protocol/users.ts";
-import { CHANGE_MS, outcomeOf } from "./outcomes.ts";
+import { CHANGE_MS, outcomeOf, resultOf } from "./outcomes.ts";
 import type { Handlers, KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
@@ -131,11 +131,8 @@ export function aclHandlers(
   };
   return {
     async DescribeAcls(filter, { peer }) {
-      let found: Entry[] = [];
-      const outcome = await outcomeOf(async () => {
-        found = (await knownTo(peer)).map(({ entry }) => entry)
-          .filter((entry) => isMeant(filter, entry));
-      });
+      const [outcome, known] = await resultOf(() => knownTo(peer), []);
+      const found = known.map(({ entry }) => entry).filter((entry) => isMeant(filter, entry));
       const byResource = Map.groupBy(
         found,
         ({ patternType, resourceName }) => `${patternType} ${resourceName}`,
@@ -157,10 +154,8 @@ export function aclHandlers(
     },
     async DeleteAcls({ filters }, { peer }) {
       const filterResults = await forParts(new Stretch(clock), filters, async (filter) => {
-        let matching: Known[] = [];
-        const outcome = await outcomeOf(async () => {
-          matching = (await knownTo(peer)).filter(({ entry }) => isMeant(filter, entry));
-        });
+        const [outcome, known] = await resultOf(() => knownTo(peer), []);
+        const matching = known.filter(({ entry }) => isMeant(filter, entry));
         const matchingAcls = await forParts(
           new Stretch(clock),
           matching,

@@ -8,9 +8,9 @@ import { type Handler, type Handlers, type RequestContext, requireRight } from "
 import { kafkaError } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
-import { CHANGE_MS, type Outcome, outcomeOf, outcomesOf } from "./outcomes.ts";
-import { forParts, Stretch } from "./parts.ts";
-import { requirePartition } from "./producing.ts";
+import { CHANGE_MS, type Outcome, outcomesOf, resultOf } from "./outcomes.ts";
+import { forPartitions } from "./parts.ts";
+import { partitionFor } from "./producing.ts";
 import { createTopicsHandler, refuseAssignments, requirePartitionCount } from "./topic_creation.ts";
 import { underNames } from "./topic_ids.ts";
 
@@ -73,17 +73,9 @@ export function administrationHandlers(host: KafkaHost, view: ClusterView): Hand
       return { results: await outcomesOf(clock, topics, change) };
     },
     async DeleteRecords({ topics }, context) {
-      const stretch = new Stretch(clock);
-      return {
-        topics: await forParts(stretch, topics, async ({ name, partitions }) => ({
-          name,
-          partitions: await forParts(
-            stretch,
-            partitions,
-            (partition) => deleteRecords(host, context, name, partition),
-          ),
-        })),
-      };
+      const remove = (point: DeletionPoint, { name }: { readonly name: string }) =>
+        deleteRecords(host, context, name, point);
+      return { topics: await forPartitions(clock, topics, remove) };
     },
   };
 }
@@ -96,13 +88,10 @@ async function deleteRecords(
   topic: string,
   { partitionIndex, offset }: DeletionPoint,
 ) {
-  let lowWatermark = -1;
-  const { errorCode } = await outcomeOf(async () => {
-    requireRight(context, "admin", topic);
-    const partition = requirePartition(host, topic, partitionIndex);
-    const before = offset === END ? partition.machine.endOffset : offset;
-    lowWatermark = await deleteBefore(partition, before);
-  });
+  const [{ errorCode }, lowWatermark] = await resultOf(() => {
+    const partition = partitionFor(host, context, "admin", topic, partitionIndex);
+    return deleteBefore(partition, offset === END ? partition.machine.endOffset : offset);
+  }, -1);
   const act = `delete messages of ${topic}/${partitionIndex}`;
   if (errorCode === kafkaError.none) {
     await context.peer.note(`${act} before offset ${lowWatermark}`, "done");

@@ -4,6 +4,7 @@
  * only the first request waits in vain: clients give up after a few seconds.
  */
 
+import { Chores } from "../../base/chores.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
@@ -51,10 +52,12 @@ export class ClusterView implements TopicIds {
   private readonly names = new Map<string, string>();
   /** The managers did not answer a short time ago: until then no client waits for them again. */
   private silentUntilMs = -Infinity;
-  /** A request is under way for which no client waits. */
-  private isAsking = false;
+  /** A request for which no client waits. */
+  private readonly aside: Chores;
 
-  constructor(private readonly host: KafkaHost) {}
+  constructor(private readonly host: KafkaHost) {
+    this.aside = new Chores(host.logger, "the managers do not answer yet");
+  }
 
   /** The topics of these names that exist, or all. Rejects where no manager ever answered. */
   async read(asked: readonly string[] | null): Promise<ClusterMetadata> {
@@ -64,7 +67,8 @@ export class ClusterView implements TopicIds {
     const isSilent = this.host.clock.monotonicMs() < this.silentUntilMs;
     const remembered = isSilent && isKnown ? this.remembered(names) : null;
     if (remembered !== null) {
-      this.askAside(names);
+      // To learn when the managers answer again.
+      this.aside.begin(() => this.ask(names));
       return remembered;
     }
     try {
@@ -74,15 +78,6 @@ export class ClusterView implements TopicIds {
       if (remembered === null || !toTrilogError(thrown).retryable) throw thrown;
       return remembered;
     }
-  }
-
-  /** Asks without a client that waits, to learn when the managers answer again. */
-  private askAside(names: readonly string[] | null): void {
-    if (this.isAsking) return;
-    this.isAsking = true;
-    this.ask(names).catch(() => {}).finally(() => {
-      this.isAsking = false;
-    });
   }
 
   private async ask(names: readonly string[] | null): Promise<ClusterMetadata> {

@@ -2,7 +2,7 @@
 
 import { alterTopicMethod, configureTopicMethod } from "../protocol/mod.ts";
 import { existingTopic } from "./administration.ts";
-import { CHANGE_MS, outcomeOf } from "./outcomes.ts";
+import { CHANGE_MS, outcomeOf, resultOf } from "./outcomes.ts";
 import { withOptions } from "./topic_creation.ts";
 import { describeBroker } from "./broker_settings.ts";
 import type { ClusterView } from "./cluster_view.ts";
@@ -148,13 +148,9 @@ function describeHandler(
   return async ({ resources, ...wanted }, context) => {
     const results = await forParts(new Stretch(clock), resources, async (resource) => {
       const { resourceType, resourceName, configurationKeys: names } = resource;
-      let configs: ReturnType<typeof describedConfig>[] = [];
-      const outcome = await outcomeOf(async () => {
-        const settings = await settingsOf(context, resource);
-        configs = settings
-          .filter(({ name }) => names === null || names.includes(name))
-          .map((setting) => describedConfig(resourceType, setting, wanted));
-      });
+      const [outcome, settings] = await resultOf(() => settingsOf(context, resource), []);
+      const configs = settings.filter(({ name }) => names === null || names.includes(name))
+        .map((setting) => describedConfig(resourceType, setting, wanted));
       return { resourceType, resourceName, configs, ...outcome };
     }, context.peer.signal);
     return { results };

@@ -5,12 +5,12 @@
 
 import { emptyBatch } from "../batch/empty_batch.ts";
 import { Fetching, Gathering, mayLag, type Reads } from "../broker/fetching.ts";
-import { type Handler, type RequestContext, requireRight } from "./dispatcher.ts";
+import type { Handler, RequestContext } from "./dispatcher.ts";
 import { kafkaError, readingErrorOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
-import { forParts, Stretch } from "./parts.ts";
-import { nameOf, requirePartition } from "./producing.ts";
+import { forPartitions } from "./parts.ts";
+import { nameOf, partitionFor } from "./producing.ts";
 import type { NamedTopic } from "./topic_ids.ts";
 import type { UnreadAnswers } from "./unread_answers.ts";
 
@@ -36,29 +36,20 @@ export function fetchHandler(host: KafkaHost, unread: UnreadAnswers): Handler<"F
     const maxBytes = Math.min(request.maxBytes, unread.mostBytes);
     const reads = readsAt(request.isolationLevel);
     const named = new Set<string>();
-    const openOnce = async (topic: NamedTopic, partition: PartitionRequest) => {
-      const label = `${topic.name}${topic.topicId}/${partition.partition}`;
-      // Named a hundred thousand times, it would be looked at as often for each new message.
-      if (named.has(label)) return kafkaError.invalidRequest;
-      named.add(label);
-      return await open(host, context, topic, partition, maxBytes, reads).catch(readingErrorOf);
-    };
-    const stretch = new Stretch(host.clock);
     const { signal } = context.peer;
-    const topics = await forParts(stretch, request.topics, async (wanted) => {
-      const { topic: name, topicId, partitions } = wanted;
-      return {
-        ...wanted,
-        partitions: await forParts(stretch, partitions, async (partition): Promise<Wanted> => ({
-          request: partition,
-          outcome: await openOnce({ name, topicId }, partition),
-        }), signal),
-      };
+    const topics = await forPartitions(host.clock, request.topics, async (partition, topic) => {
+      const { topic: name, topicId } = topic;
+      const label = `${name}${topicId}/${partition.partition}`;
+      // Named a hundred thousand times, it would be looked at as often for each new message.
+      if (named.has(label)) return { request: partition, outcome: kafkaError.invalidRequest };
+      named.add(label);
+      const opened = open(host, context, { name, topicId }, partition, maxBytes, reads);
+      return { request: partition, outcome: await opened.catch(readingErrorOf) };
     }, signal);
     const outcomes = topics.flatMap(({ partitions }) => partitions.map(({ outcome }) => outcome));
     const readable = outcomes.filter((outcome) => typeof outcome !== "number");
     const maxWaitMs = readable.length < outcomes.length ? 0 : request.maxWaitMs;
-    await fetching.gather(readable, { ...request, maxBytes, maxWaitMs }, () => signal);
+    await fetching.gather(readable, { ...request, maxBytes, maxWaitMs, signal: () => signal });
     return {
       responses: topics.map(({ topic, topicId, partitions }) => {
         const name = partitions.flatMap(({ outcome }) =>
@@ -93,8 +84,7 @@ async function open(
   reads: Reads,
 ): Promise<Gathering> {
   const topic = nameOf(host, named, index);
-  requireRight(context, "consume", topic);
-  const partition = requirePartition(host, topic, index);
+  const partition = partitionFor(host, context, "consume", topic, index);
   if (mayLag(partition, fetchOffset)) await partition.replica.readBarrier();
   return new Gathering(partition, fetchOffset, Math.min(partitionMaxBytes, maxBytes), reads);
 }

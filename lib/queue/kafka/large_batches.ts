@@ -6,6 +6,7 @@
 
 import { type Clock, sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { KeyedMutex } from "../../base/keyed_mutex.ts";
 import { type BatchHeader, readBatchHeader } from "../batch/batch_header.ts";
 import { divideBatch, isDivisible } from "../batch/division.ts";
 import { appendChecked, checkBatch, requireKeys } from "../broker/producing.ts";
@@ -18,10 +19,10 @@ const MOST_WAITING = 64;
 type Answer = Awaited<ReturnType<typeof appendChecked>>;
 
 export class LargeBatches {
-  /** By connection and group: settled when the last batch that waits is answered. */
-  private readonly lanes = new WeakMap<KafkaPeer, Map<string, Promise<void>>>();
-  /** Settled when the last division is over: one at a time holds its records in memory. */
-  private divided: Promise<unknown> = Promise.resolve();
+  /** By connection and group. */
+  private readonly lanes = new WeakMap<KafkaPeer, KeyedMutex<string>>();
+  /** One division at a time holds its records in memory. */
+  private readonly divisions = new KeyedMutex<"division">(MOST_WAITING);
   private waiting = 0;
 
   constructor(private readonly clock: Clock) {}
@@ -58,18 +59,10 @@ export class LargeBatches {
       const state = `${MOST_WAITING} batches wait for large ones to be unpacked`;
       throw new TrilogError("overloaded", `Cannot produce: ${state}`);
     }
-    const lanes = this.lanes.get(peer) ?? new Map<string, Promise<void>>();
+    const lanes = this.lanes.get(peer) ?? new KeyedMutex<string>(MOST_WAITING);
     this.lanes.set(peer, lanes);
-    const answer = (lanes.get(groupId) ?? Promise.resolve()).then(run);
-    const over = answer.then(() => {}, () => {});
-    lanes.set(groupId, over);
     this.waiting += 1;
-    try {
-      return await answer;
-    } finally {
-      this.waiting -= 1;
-      if (lanes.get(groupId) === over) lanes.delete(groupId);
-    }
+    return await lanes.run(groupId, run).finally(() => this.waiting -= 1);
   }
 
   /** The parts are proposed together: they follow each other in the log. */
@@ -83,12 +76,10 @@ export class LargeBatches {
       if (signal?.aborted !== true) return;
       throw new TrilogError("connection_closed", "Cannot produce: the client left");
     };
-    const division = this.divided.then(async () => {
+    const parts = await this.divisions.run("division", async () => {
       await pause();
       return await divideBatch(batch, pause);
     });
-    this.divided = division.catch(() => {});
-    const parts = await division;
     partition.requireLeader("produce to");
     for (const part of parts) requireKeys(partition, part);
     const answers = await Promise.all(

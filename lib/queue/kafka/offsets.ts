@@ -5,13 +5,13 @@ import { recordsOf } from "../batch/batch_reader.ts";
 import { batchAt, type Reads } from "../broker/fetching.ts";
 import { listOffsets } from "../broker/offsets.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
-import { type Handler, type RequestContext, requireRight } from "./dispatcher.ts";
+import type { Handler } from "./dispatcher.ts";
 import { kafkaError, readingErrorOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaResponse } from "./messages/mod.ts";
-import { forParts, Stretch } from "./parts.ts";
+import { forPartitions } from "./parts.ts";
 import { readsAt } from "./fetching.ts";
-import { requirePartition } from "./producing.ts";
+import { partitionFor } from "./producing.ts";
 
 /** Times that mean places. */
 const LATEST = -1;
@@ -28,38 +28,23 @@ type Offset = Pick<
 >;
 
 export function listOffsetsHandler(host: KafkaHost): Handler<"ListOffsets"> {
-  const look = async (
-    context: RequestContext,
-    topic: string,
-    partitionIndex: number,
-    timestamp: number,
-    reads: Reads,
-  ) => {
-    try {
-      requireRight(context, "consume", topic);
-      const partition = requirePartition(host, topic, partitionIndex);
-      const found = await find(partition, timestamp, reads);
-      const oldStyleOffsets = found.offset === undefined ? [] : [found.offset];
-      return { partitionIndex, errorCode: kafkaError.none, oldStyleOffsets, ...found };
-    } catch (thrown) {
-      return { partitionIndex, errorCode: readingErrorOf(thrown) };
-    }
-  };
-  return async ({ topics, isolationLevel }, context) => {
-    const { signal } = context.peer;
-    const stretch = new Stretch(host.clock);
-    const reads = readsAt(isolationLevel);
-    const found = await forParts(stretch, topics, async ({ name, partitions }) => ({
-      name,
-      partitions: await forParts(
-        stretch,
-        partitions,
-        ({ partitionIndex, timestamp }) => look(context, name, partitionIndex, timestamp, reads),
-        signal,
-      ),
-    }), signal);
-    return { topics: found };
-  };
+  return async ({ topics, isolationLevel }, context) => ({
+    topics: await forPartitions(
+      host.clock,
+      topics,
+      async ({ partitionIndex, timestamp }, { name }) => {
+        try {
+          const partition = partitionFor(host, context, "consume", name, partitionIndex);
+          const found = await find(partition, timestamp, readsAt(isolationLevel));
+          const oldStyleOffsets = found.offset === undefined ? [] : [found.offset];
+          return { partitionIndex, errorCode: kafkaError.none, oldStyleOffsets, ...found };
+        } catch (thrown) {
+          return { partitionIndex, errorCode: readingErrorOf(thrown) };
+        }
+      },
+      context.peer.signal,
+    ),
+  });
 }
 
 /** The place that `timestamp` means, or the first message that is not older; empty without one. */
@@ -94,36 +79,19 @@ function timestampAt(partition: ServedPartition, offset: number, reads: Reads): 
  * epoch of a leader is its Raft term.
  */
 export function offsetForLeaderEpochHandler(host: KafkaHost): Handler<"OffsetForLeaderEpoch"> {
-  const look = async (
-    context: RequestContext,
-    topic: string,
-    index: number,
-    leaderEpoch: number,
-  ) => {
-    try {
-      requireRight(context, "consume", topic);
-      const partition = requirePartition(host, topic, index);
-      partition.requireLeader("look up epochs of");
-      await partition.replica.readBarrier();
-      return { partition: index, errorCode: kafkaError.none, ...endOf(partition, leaderEpoch) };
-    } catch (thrown) {
-      return { partition: index, errorCode: readingErrorOf(thrown) };
-    }
-  };
-  return async ({ topics }, context) => {
-    const { signal } = context.peer;
-    const stretch = new Stretch(host.clock);
-    const found = await forParts(stretch, topics, async ({ topic, partitions }) => ({
-      topic,
-      partitions: await forParts(
-        stretch,
-        partitions,
-        ({ partition, leaderEpoch }) => look(context, topic, partition, leaderEpoch),
-        signal,
-      ),
-    }), signal);
-    return { topics: found };
-  };
+  return async ({ topics }, context) => ({
+    topics: await forPartitions(host.clock, topics, async (wanted, { topic }) => {
+      const { partition: index, leaderEpoch } = wanted;
+      try {
+        const partition = partitionFor(host, context, "consume", topic, index);
+        partition.requireLeader("look up epochs of");
+        await partition.replica.readBarrier();
+        return { partition: index, errorCode: kafkaError.none, ...endOf(partition, leaderEpoch) };
+      } catch (thrown) {
+        return { partition: index, errorCode: readingErrorOf(thrown) };
+      }
+    }, context.peer.signal),
+  });
 }
 
 /** The last epoch up to `leaderEpoch` that has entries, and the offset after its last message. */

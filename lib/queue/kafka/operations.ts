@@ -1,6 +1,6 @@
 /** What operators' tools ask for: sizes of logs, moves of partitions, the managers, the producers. */
 
-import { isValidName, limits } from "../../base/limits.ts";
+import { limits } from "../../base/limits.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
 import {
   type ClusterStatus,
@@ -15,8 +15,8 @@ import { ResourceType } from "./config_handlers.ts";
 import { type Handler, type Handlers, type RequestContext, requireRight } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
-import { forParts, Stretch } from "./parts.ts";
-import { requirePartition } from "./producing.ts";
+import { forPartitions, forParts, Stretch } from "./parts.ts";
+import { partitionFor } from "./producing.ts";
 
 const ASK_MS = 5_000;
 /** Under this name tools ask for what the managers replicate. */
@@ -178,13 +178,11 @@ function reassignmentHandlers(
     ListPartitionReassignments: listMovesHandler(host, view),
     async AlterPartitionReassignments({ topics }, context) {
       const status = await statusOf(host);
-      const stretch = new Stretch(host.clock);
-      const responses = await forParts(stretch, topics, async ({ name, partitions }) => ({
-        name,
-        partitions: await forParts(stretch, partitions, async ({ partitionIndex, replicas }) => ({
-          partitionIndex,
-          ...await outcomeOf(() => move(context, status, name, partitionIndex, replicas)),
-        })),
+      const responses = await forPartitions(host.clock, topics, async (wanted, { name }) => ({
+        partitionIndex: wanted.partitionIndex,
+        ...await outcomeOf(() =>
+          move(context, status, name, wanted.partitionIndex, wanted.replicas)
+        ),
       }));
       return { errorCode: kafkaError.none, responses };
     },
@@ -241,14 +239,14 @@ function electLeadersHandler(host: KafkaHost, view: ClusterView): Handler<"Elect
         topic: name,
         partitions: partitions.map(({ partition }) => partition),
       }));
-    const stretch = new Stretch(host.clock);
-    const results = await forParts(stretch, named, async ({ topic, partitions }) => ({
+    const elected = await forPartitions(
+      host.clock,
+      named,
+      (partition, { topic }) => elect(context, electionType, topic, partition, status),
+    );
+    const results = elected.map(({ topic, partitions }) => ({
       topic,
-      partitionResult: await forParts(
-        stretch,
-        partitions,
-        (partition) => elect(context, electionType, topic, partition, status),
-      ),
+      partitionResult: partitions,
     }));
     if (topicPartitions !== null) return { errorCode: 0, replicaElectionResults: results };
     // Asked for all, Kafka names those only that had to be elected.
@@ -308,11 +306,9 @@ function quorumHandler(host: KafkaHost): Handler<"DescribeQuorum"> {
 
 function producersHandler(host: KafkaHost): Handler<"DescribeProducers"> {
   return async ({ topics }, context) => {
-    const stretch = new Stretch(host.clock);
-    const describe = (topic: string, partitionIndex: number) => {
+    const describe = (partitionIndex: number, topic: string) => {
       try {
-        requireRight(context, "consume", topic);
-        const partition = requirePartition(host, isValidName(topic) ? topic : "", partitionIndex);
+        const partition = partitionFor(host, context, "consume", topic, partitionIndex);
         partition.requireLeader("describe producers of");
         const activeProducers = partition.machine.activeProducers().map((producer) => ({
           producerId: producer.id,
@@ -326,14 +322,9 @@ function producersHandler(host: KafkaHost): Handler<"DescribeProducers"> {
         return { partitionIndex, errorCode: kafkaErrorOf(thrown), activeProducers: [] };
       }
     };
-    const described = await forParts(stretch, topics, async ({ name, partitionIndexes }) => ({
-      name,
-      partitions: await forParts(
-        stretch,
-        partitionIndexes,
-        (index) => Promise.resolve(describe(name, index)),
-      ),
-    }));
-    return { topics: described };
+    const named = topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions }));
+    const one = (index: number, { name }: { name: string }) =>
+      Promise.resolve(describe(index, name));
+    return { topics: await forPartitions(host.clock, named, one) };
   };
 }

@@ -16,11 +16,19 @@ export interface Outcome {
 
 /** Runs a change; its failure becomes a code and a text. */
 export async function outcomeOf(change: () => Promise<unknown>): Promise<Outcome> {
+  return (await resultOf(change, null))[0];
+}
+
+/** The same with the result, or with `otherwise` where it fails. */
+export async function resultOf<Result, const Other>(
+  work: () => Promise<Result>,
+  otherwise: Other,
+): Promise<readonly [Outcome, Result | Other]> {
   try {
-    await change();
-    return { errorCode: kafkaError.none, errorMessage: null };
+    return [{ errorCode: kafkaError.none, errorMessage: null }, await work()];
   } catch (thrown) {
-    return { errorCode: kafkaErrorOf(thrown), errorMessage: toTrilogError(thrown).message };
+    const { message: errorMessage } = toTrilogError(thrown);
+    return [{ errorCode: kafkaErrorOf(thrown), errorMessage }, otherwise];
   }
 }
 

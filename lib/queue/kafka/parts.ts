@@ -62,3 +62,17 @@ export async function forParts<Item, Result>(
   await Promise.all(Array.from({ length: Math.min(AT_ONCE, items.length) }, work));
   return results;
 }
+
+/** The same for the partitions of topics, in one stretch; each topic gets their results instead. */
+export function forPartitions<Topic extends { readonly partitions: readonly unknown[] }, Result>(
+  clock: Pick<Clock, "monotonicMs" | "nextTurn">,
+  topics: readonly Topic[],
+  run: (partition: Topic["partitions"][number], topic: Topic) => Promise<Result>,
+  signal?: AbortSignal,
+): Promise<(Omit<Topic, "partitions"> & { readonly partitions: Result[] })[]> {
+  const stretch = new Stretch(clock);
+  return forParts(stretch, topics, async (topic) => ({
+    ...topic,
+    partitions: await forParts(stretch, topic.partitions, (one) => run(one, topic), signal),
+  }), signal);
+}

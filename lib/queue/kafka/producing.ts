@@ -12,7 +12,7 @@ import type { ServedPartition } from "../broker/served_partition.ts";
 import { type Handler, type RequestContext, requireRight } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
 import { FirstBatches } from "./first_batches.ts";
-import type { KafkaHost } from "./host.ts";
+import type { KafkaHost, TopicRight } from "./host.ts";
 import { LargeBatches } from "./large_batches.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
@@ -97,8 +97,7 @@ async function append(
   const sent = { peer: context.peer, named, index, batch: records ?? EMPTY_BYTES };
   try {
     const topic = nameOf(host, named, index);
-    requireRight(context, "produce", topic);
-    const partition = requirePartition(host, topic, index);
+    const partition = partitionFor(host, context, "produce", topic, index);
     if (records === null) throw new TrilogError("invalid_batch", "Cannot produce: no records");
     firsts.requireTurn(sent, partition);
     const nowMs = host.clock.wallMs();
@@ -141,8 +140,15 @@ export function nameOf(host: KafkaHost, named: NamedTopic, partition: number): s
   throw new TrilogError("not_leader", `Cannot serve topic ${named.topicId}: ${state}`);
 }
 
-/** The replica here; throws `not_leader`: the client then asks again for the leader. */
-export function requirePartition(host: KafkaHost, topic: string, index: number) {
+/** The replica here, for a client with the right; throws `not_leader`: it then asks for the leader. */
+export function partitionFor(
+  host: KafkaHost,
+  context: RequestContext,
+  right: TopicRight,
+  topic: string,
+  index: number,
+): ServedPartition {
+  requireRight(context, right, topic);
   const partition = host.served(topic, index);
   // The homes of groups are no one's topic.
   if (partition?.home === null) return partition;

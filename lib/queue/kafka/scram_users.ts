@@ -23,7 +23,7 @@ import {
   userDirectoryMethod,
   type UserRecord,
 } from "../protocol/users.ts";
-import { CHANGE_MS, outcomeOf } from "./outcomes.ts";
+import { CHANGE_MS, outcomeOf, resultOf } from "./outcomes.ts";
 import type { Handlers, KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
@@ -60,19 +60,18 @@ export function scramUserHandlers(
   };
   return {
     async DescribeUserScramCredentials({ users: wanted }, { peer }) {
-      let results: { user: string; errorCode: number; credentialInfos: object[] }[] = [];
-      const outcome = await outcomeOf(async () => {
+      const [outcome, results] = await resultOf(async () => {
         const users = await usersOf(peer);
         const names = wanted === null || wanted.length === 0
           ? [...users.keys()]
           : wanted.map(({ name }) => name);
-        results = names.map((user) => {
+        return names.map((user) => {
           const infos = infosOf(users.get(user)?.verifiers);
           const errorCode = infos.length > 0 ? kafkaError.none : kafkaError.resourceNotFound;
           return { user, errorCode, credentialInfos: infos };
         });
-      });
-      return { ...asOfCluster(outcome), results: results as never };
+      }, []);
+      return { ...asOfCluster(outcome), results };
     },
     async AlterUserScramCredentials(changes, { peer }) {
       const names = [...changes.deletions, ...changes.upsertions].map(({ name }) => name);

@@ -14,11 +14,11 @@ import { shownGroupName, storedGroupName } from "../protocol/group_names.ts";
 import type { Handler, Handlers, RequestContext } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
 import { type GroupsHost, mayConsume } from "./groups/host.ts";
-import { listedBy } from "./groups/mod.ts";
+import { listedBy, passes } from "./groups/mod.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
-import { type Outcome, outcomeOf } from "./outcomes.ts";
+import { outcomeOf, resultOf } from "./outcomes.ts";
 import { NO_UUID } from "./schema.ts";
-import { changeShareGroup } from "./share_settings.ts";
+import { changeShareGroup, requireName } from "./share_settings.ts";
 
 /** The only epoch: a member may have every partition, so nothing is ever assigned anew. */
 const EPOCH = 1;
@@ -64,8 +64,6 @@ async function shareGroups(
   host: GroupsHost,
   { statesFilter, typesFilter }: KafkaRequest<"ListGroups">,
 ): Promise<KafkaResponse<"ListGroups">["groups"]> {
-  const passes = (filter: readonly string[], value: string) =>
-    filter.length === 0 || filter.some((one) => one.toLowerCase() === value.toLowerCase());
   if (!passes(typesFilter, "share")) return [];
   const { self, alive } = await host.nodes();
   return (await workGroups(host.queue))
@@ -94,7 +92,7 @@ async function describe(
     assignmentEpoch: EPOCH,
     assignorName: "simple",
   };
-  const { outcome, group } = await lookUp(host, groupId, context);
+  const [outcome, group] = await resultOf(() => present(host, groupId, context), null);
   if (group === null) return { ...common, ...outcome, groupState: "", members: [] };
   const lanes = Map.groupBy(group.lanes, ({ topic }) => topic);
   const ids = await host.topicIds.idsOf([...lanes.keys()]);
@@ -119,7 +117,7 @@ async function offsetsOf(
   { groupId, topics }: KafkaRequest<"DescribeShareGroupOffsets">["groups"][number],
   context: RequestContext,
 ): Promise<KafkaResponse<"DescribeShareGroupOffsets">["groups"][number]> {
-  const { outcome, group } = await lookUp(host, groupId, context);
+  const [outcome, group] = await resultOf(() => present(host, groupId, context), null);
   if (group === null) return { groupId, topics: [], ...outcome };
   const wanted = topics ??
     [...Map.groupBy(group.lanes, ({ topic }) => topic)].map(([topicName, ofTopic]) => ({
@@ -233,30 +231,13 @@ async function deleteGroup(
   }
 }
 
-/** The group, or why there is none for the client. */
-async function lookUp(
-  host: GroupsHost,
-  groupId: string,
-  context: RequestContext,
-): Promise<{ readonly outcome: Outcome; readonly group: DescribedWork | null }> {
-  const found: DescribedWork[] = [];
-  const outcome = await outcomeOf(async () => {
-    found.push(await present(host, groupId, context));
-  });
-  return { outcome, group: found[0] ?? null };
-}
-
 /** The group, where the client may consume all that it works on. */
 async function present(
   host: GroupsHost,
   groupId: string,
   context: RequestContext,
 ): Promise<DescribedWork> {
-  const group = storedGroupName(groupId);
-  if (group === null) {
-    throw new KafkaRefusal(kafkaError.invalidGroupId, "Cannot use a group without a name");
-  }
-  const found = await describeWork(host.queue, group);
+  const found = await describeWork(host.queue, requireName(groupId));
   if (found === null) {
     const message = `Cannot find share group ${groupId}: there is none of that name`;
     throw new KafkaRefusal(kafkaError.groupIdNotFound, message);

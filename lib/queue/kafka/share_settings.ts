@@ -99,7 +99,7 @@ export async function changeShareGroup(
   await askHome(homesOf(host), homeOf(group), workMethod, request, bounds, []);
 }
 
-function requireName(name: string): string {
+export function requireName(name: string): string {
   const group = storedGroupName(name);
   if (group !== null) return group;
   throw new KafkaRefusal(kafkaError.invalidGroupId, "Cannot use a group without a name");

@@ -6,25 +6,21 @@
 import { toTrilogError } from "../../base/errors.ts";
 import { isNewer } from "../../base/levels.ts";
 import type { Random } from "../../base/prng.ts";
-import { askerOf } from "../access/delegation.ts";
 import { KAFKA_PRODUCERS_FROM } from "../batch/batch_header.ts";
-import { askHome, homeOf } from "../client/homes.ts";
+import { homeOf } from "../client/homes.ts";
 import { storedGroupName } from "../protocol/group_names.ts";
 import {
-  type Asker,
   beginProducerMethod,
   endTransactionMethod,
   HOMES,
   LONGEST_TRANSACTION_MS,
-  type Method,
-  type RequestOf,
   takePartMethod,
   type TransactionalId,
   transactionalIdsMethod,
 } from "../protocol/mod.ts";
 import type { Handler, Handlers, KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, type KafkaErrorCode, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
-import { type GroupsHost, homesOf, REQUEST_MS } from "./groups/host.ts";
+import { askFor, type GroupsHost } from "./groups/host.ts";
 import { listedBy } from "./groups/mod.ts";
 import type { KafkaHost } from "./host.ts";
 import { NamePattern } from "./name_pattern.ts";
@@ -42,15 +38,12 @@ export function transactionHandlers(host: GroupsHost & KafkaHost): Handlers {
       const group = storedGroupName(groupId);
       if (group === null) return { errorCode: kafkaError.invalidGroupId };
       const request = { id, ...producer, partitions: [], groups: [group] };
-      const errorCode = await codeOf(
-        ask(host, peer, id, takePartMethod, request, CLOSING_MS),
-        version >= 2,
-      );
-      return { errorCode };
+      const answer = askFor(host, peer, homeOf(id), takePartMethod, request, CLOSING_MS);
+      return { errorCode: await codeOf(answer, version >= 2) };
     },
     EndTxn: async ({ transactionalId: id, committed: commit, ...producer }, { peer, version }) => {
       const request = { id, ...producer, commit, renew: false };
-      const answer = ask(host, peer, id, endTransactionMethod, request, REQUEST_MS);
+      const answer = askFor(host, peer, homeOf(id), endTransactionMethod, request);
       return { errorCode: await codeOf(answer, version >= 2) };
     },
     DescribeTransactions: async ({ transactionalIds }, { peer }) => ({
@@ -60,26 +53,6 @@ export function transactionHandlers(host: GroupsHost & KafkaHost): Handlers {
     }),
     ListTransactions: listHandler(host),
   };
-}
-
-type Coordinated = {
-  readonly groupId: string;
-  readonly epoch: number;
-  readonly asker: Asker | null;
-};
-
-/** Asks the coordinator of an id on behalf of a client. */
-function ask<Request extends Coordinated, Answer>(
-  host: GroupsHost,
-  peer: KafkaPeer,
-  id: string,
-  method: Method<Request, Answer>,
-  request: Omit<Request, keyof Coordinated>,
-  deadlineMs: number,
-): Promise<Answer> {
-  const asker = askerOf(peer.login.principal!, peer.host);
-  const full = { ...request, asker } as unknown as Omit<Request, "groupId" | "epoch">;
-  return askHome(homesOf(host), homeOf(id), method, full, { deadlineMs }, []);
 }
 
 async function codeOf(answer: Promise<unknown>, knowsFenced: boolean): Promise<KafkaErrorCode> {
@@ -110,8 +83,8 @@ export function initProducerIdHandler(host: GroupsHost & KafkaHost): Handler<"In
     try {
       const former = known.producerId < 0 ? null : known;
       const wanted = { id, timeoutMs, former };
-      const producer = await ask(host, peer, id, beginProducerMethod, wanted, CLOSING_MS);
-      return { errorCode: none, ...producer };
+      const producer = askFor(host, peer, homeOf(id), beginProducerMethod, wanted, CLOSING_MS);
+      return { errorCode: none, ...await producer };
     } catch (thrown) {
       if (!isNewer(toTrilogError(thrown))) {
         return { errorCode: transactionErrorOf(thrown, version >= 4), producerEpoch: -1 };
@@ -161,7 +134,7 @@ function addPartitionsHandler(host: GroupsHost): Handler<"AddPartitionsToTxn"> {
       partitions.map((partition) => ({ topic, partition }))
     );
     const wanted = { id, producerId, producerEpoch, partitions, groups: [] };
-    const answer = ask(host, peer, id, takePartMethod, wanted, CLOSING_MS);
+    const answer = askFor(host, peer, homeOf(id), takePartMethod, wanted, CLOSING_MS);
     const code = await codeOf(answer, version >= 2);
     return answerWith(() => code);
   };
@@ -180,22 +153,6 @@ const STATES = [
   ...["Dead", "PrepareEpochFence"],
 ];
 
-async function idsAt(
-  host: GroupsHost,
-  peer: KafkaPeer,
-  home: number,
-  id: string | null,
-): Promise<readonly TransactionalId[]> {
-  const asker = askerOf(peer.login.principal!, peer.host);
-  const request: Omit<RequestOf<typeof transactionalIdsMethod>, "groupId" | "epoch"> = {
-    asker,
-    id,
-  };
-  const bounds = { deadlineMs: REQUEST_MS };
-  const answer = askHome(homesOf(host), home, transactionalIdsMethod, request, bounds, []);
-  return (await answer).ids;
-}
-
 async function describe(host: GroupsHost, peer: KafkaPeer, transactionalId: string) {
   const nothing = {
     transactionalId,
@@ -207,7 +164,8 @@ async function describe(host: GroupsHost, peer: KafkaPeer, transactionalId: stri
     topics: [],
   };
   try {
-    const [known] = await idsAt(host, peer, homeOf(transactionalId), transactionalId);
+    const id = transactionalId;
+    const { ids: [known] } = await askFor(host, peer, homeOf(id), transactionalIdsMethod, { id });
     if (known === undefined) {
       return { ...nothing, errorCode: kafkaError.transactionalIdNotFound };
     }
@@ -252,9 +210,11 @@ function listHandler(host: GroupsHost): Handler<"ListTransactions"> {
     try {
       const pattern = new NamePattern(transactionalIdPattern || "");
       const { self, alive } = await host.nodes();
-      const homes = Array.from({ length: HOMES }, (_, home) => idsAt(host, peer, home, null));
+      const idsAt = (home: number) =>
+        askFor(host, peer, home, transactionalIdsMethod, { id: null });
+      const homes = Array.from({ length: HOMES }, (_, home) => idsAt(home));
       const nowMs = host.clock.wallMs();
-      const all = (await Promise.all(homes)).flat();
+      const all = (await Promise.all(homes)).flatMap(({ ids }) => ids);
       const transactionStates = (transactionalIdPattern ? await matching(host, pattern, all) : all)
         .filter(({ id }) => alive.length === 0 || listedBy(id, alive).nodeId === self.nodeId)
         .filter(({ sinceMs, state }) =>

@@ -5,7 +5,7 @@ import { keptOffsetMethod } from "../../protocol/mod.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError } from "../error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
-import { forParts, Stretch } from "../parts.ts";
+import { forPartitions, forParts, Stretch } from "../parts.ts";
 import { underNames } from "../topic_ids.ts";
 import { type GroupsHost, isGroupName, mayConsume, REQUEST_MS, viewOf } from "./host.ts";
 import { forRequest, IDS_FROM, partitionError, type Partitions } from "./offsets.ts";
@@ -117,21 +117,12 @@ async function offsetsOf(
     born: view.born,
     generation: isActive ? view.generation : null,
   };
-  const { signal } = context.peer;
   const queue = forRequest(host.queue);
-  const stretch = new Stretch(host.clock);
-  const found = await forParts(stretch, topics, async ({ name, partitionIndexes }) => ({
-    name,
-    partitions: await forParts(
-      stretch,
-      partitionIndexes,
-      async (index) =>
-        mayConsume(context, [name])
-          ? await readOne(queue, name, index, request, context)
-          : noOffset(index, kafkaError.topicAuthorizationFailed),
-      signal,
-    ),
-  }), signal);
+  const named = topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions }));
+  const found = await forPartitions(host.clock, named, async (index, { name }) => {
+    if (!mayConsume(context, [name])) return noOffset(index, kafkaError.topicAuthorizationFailed);
+    return await readOne(queue, name, index, request, context);
+  }, context.peer.signal);
   // Clients ask again where the group says so; the same word of a partition ends their programs.
   const { coordinatorLoadInProgress: later } = kafkaError;
   const isLoading = found.some(({ partitions }) =>

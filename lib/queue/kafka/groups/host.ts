@@ -2,17 +2,20 @@
 
 import type { Clock } from "../../../base/clock.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
+import { askerOf } from "../../access/delegation.ts";
+import type { PartitionRequest } from "../../client/access.ts";
 import type { Client } from "../../client/client.ts";
 import type { GroupRequests } from "../../client/group_requests.ts";
-import type { HomesAccess } from "../../client/homes.ts";
+import { askHome, type HomesAccess } from "../../client/homes.ts";
 import type { Managers } from "../../client/managers.ts";
 import {
+  type Asker,
   type KafkaGroupRefusal,
   kafkaGroupsMethod,
   type KafkaGroupView,
   type Method,
 } from "../../protocol/mod.ts";
-import type { RequestContext } from "../dispatcher.ts";
+import type { KafkaPeer, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { TopicIds } from "../topic_ids.ts";
 
@@ -52,6 +55,20 @@ export function homesOf({ queue, managers }: Pick<GroupsHost, "queue" | "manager
 
 /** Time for a request to managers or brokers before the client is to ask again, in milliseconds. */
 export const REQUEST_MS = 5_000;
+
+/** Asks a home on behalf of a client: it judges by that one's rights. */
+export function askFor<Request extends PartitionRequest & { readonly asker: Asker | null }, Answer>(
+  host: GroupsHost,
+  peer: KafkaPeer,
+  home: number,
+  method: Method<Request, Answer>,
+  request: Omit<Request, keyof PartitionRequest | "asker">,
+  deadlineMs: number = REQUEST_MS,
+): Promise<Answer> {
+  const asker = askerOf(peer.login.principal!, peer.host);
+  const full = { ...request, asker } as unknown as Omit<Request, keyof PartitionRequest>;
+  return askHome(homesOf(host), home, method, full, { deadlineMs }, []);
+}
 
 /** The answer of a group's coordinator; null where none came in time: the client is to ask again. */
 export async function askCoordinator<Request, Answer>(

@@ -1,6 +1,7 @@
 /** Members of consumer groups: what they ask for goes to the leading manager. */
 
 import { limits } from "../../../base/limits.ts";
+import { RecentMap } from "../../../base/lru.ts";
 import {
   joinKafkaGroupMethod,
   type JoinKafkaGroupRequest,
@@ -51,7 +52,7 @@ function faultOfJoin({ groupId, sessionTimeoutMs, protocols }: KafkaRequest<"Joi
 }
 
 export function joinGroupHandler(host: GroupsHost, rights: MemberRights): Handler<"JoinGroup"> {
-  const issued = new IssuedIds();
+  const issued = new RecentMap<string, true>(MOST_ISSUED);
   return async (request, context) => {
     const { version, clientId, peer } = context;
     const { groupId, sessionTimeoutMs, rebalanceTimeoutMs, groupInstanceId } = request;
@@ -78,13 +79,13 @@ export function joinGroupHandler(host: GroupsHost, rights: MemberRights): Handle
     const hasNone = request.memberId === "";
     const member = hasNone ? newMemberId(clientId, host.newRequestId()) : request.memberId;
     if (hasNone && version >= ID_REQUIRED_FROM && groupInstanceId === null) {
-      issued.add(member);
+      issued.set(member, true);
       return refuse(kafkaError.memberIdRequired, member);
     }
     const join: JoinKafkaGroupRequest = {
       group: groupId,
       member,
-      isNew: hasNone || issued.has(member),
+      isNew: hasNone || issued.get(member) === true,
       instance: groupInstanceId,
       client: clientId ?? "",
       host: peer.host,
@@ -226,21 +227,4 @@ function holdMs(sessionTimeoutMs: number): number {
 function newMemberId(clientId: string | null, unique: string): string {
   const readable = (clientId ?? "").replace(/[^A-Za-z0-9._-]/g, "_").slice(0, 100);
   return `${readable}-${unique}`;
-}
-
-class IssuedIds {
-  private readonly ids = new Set<string>();
-
-  add(id: string): void {
-    this.ids.add(id);
-    if (this.ids.size > MOST_ISSUED) this.ids.delete(this.ids.values().next().value!);
-  }
-
-  has(id: string): boolean {
-    return this.ids.has(id);
-  }
-
-  delete(id: string): void {
-    this.ids.delete(id);
-  }
 }

@@ -165,8 +165,6 @@ function listGroupsHandler(host: GroupsHost): Handler<"ListGroups"> {
         groupType: isOwn ? "consumer" : "classic",
       };
     });
-    const passes = (filter: readonly string[], value: string) =>
-      filter.length === 0 || filter.some((one) => one.toLowerCase() === value.toLowerCase());
     return {
       errorCode: kafkaError.none,
       groups: groups.filter(({ groupState, groupType }) =>
@@ -174,6 +172,11 @@ function listGroupsHandler(host: GroupsHost): Handler<"ListGroups"> {
       ),
     };
   };
+}
+
+/** Whether a filter of `ListGroups` lets a value through. */
+export function passes(filter: readonly string[], value: string): boolean {
+  return filter.length === 0 || filter.some((one) => one.toLowerCase() === value.toLowerCase());
 }
 
 function deleteGroupsHandler(host: GroupsHost): Handler<"DeleteGroups"> {

@@ -3,15 +3,14 @@
 import { utf8 } from "../../../base/bytes.ts";
 import { errorFromWire, type WireError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits.ts";
-import { askerOf } from "../../access/delegation.ts";
-import { askHome, homeOf } from "../../client/homes.ts";
+import { homeOf } from "../../client/homes.ts";
 import { keepOffsetsMethod, type TransactionalOffset } from "../../protocol/mod.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
 import { transactionErrorOf } from "../transaction_errors.ts";
 import type { ConsumerMembers } from "./consumers.ts";
-import { type GroupsHost, homesOf, isGroupName, mayConsume, REQUEST_MS, viewOf } from "./host.ts";
+import { askFor, type GroupsHost, isGroupName, mayConsume, viewOf } from "./host.ts";
 import { leaderEpochOf, partitionError, reserve, type Standings, standingsOf } from "./offsets.ts";
 import type { MemberRights } from "./rights.ts";
 
@@ -110,13 +109,10 @@ async function keep(
 ): Promise<void> {
   const kept = asked.filter(({ offset }) => offset !== null);
   if (kept.length === 0) return;
-  const asker = askerOf(peer.login.principal!, peer.host);
   const offsets = kept.map(({ offset }) => offset!);
-  const request = { asker, producerId, producerEpoch, group, offsets };
-  const bounds = { deadlineMs: REQUEST_MS };
+  const request = { producerId, producerEpoch, group, offsets };
   try {
-    const home = homeOf(group);
-    const answer = await askHome(homesOf(host), home, keepOffsetsMethod, request, bounds, []);
+    const answer = await askFor(host, peer, homeOf(group), keepOffsetsMethod, request);
     for (const [at, wire] of answer.errors.entries()) {
       if (wire === null) continue;
       kept[at].errorCode = partitionError(errorFromWire(wire as unknown as WireError));
