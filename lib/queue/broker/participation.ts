@@ -57,7 +57,7 @@ export function takesPart(
   question: Question,
 ): ReturnType<Coordinators["takesPart"]> {
   const home = question.producerId % HOMES;
-  return askHome(homes, home, takesPartMethod, question, { deadlineMs: REQUEST_MS }, []);
+  return askHome(homes, home, takesPartMethod, question, { deadlineMs: REQUEST_MS });
 }
 
 /** What a partition has for this. */

@@ -134,7 +134,7 @@ export class Positions {
   /** What is left out at a consumer's last message, or behind it, counts as missing. */
   private async offsetsFor(partition: ServedPartition, consumer: number): Promise<StatedOffsets> {
     if (isWhole(partition)) return await committedOffsets(partition);
-    const { next } = await this.askHomeOf(partition, consumer);
+    const { next } = await this.lookUpAtHome(partition, consumer);
     const stated = await committedOffsets(partition);
     let from = Math.max(stated.startOffset, (next ?? 0) - 1);
     let to = firstMessageFrom(partition, from);
@@ -146,12 +146,12 @@ export class Positions {
   /** The position of a group or of a consumer, wherever it is kept; linearizable. */
   private async lookUp(partition: ServedPartition, owner: Owner): Promise<Position> {
     await partition.replica.readBarrier();
-    if (areMoved(partition)) return await this.askHomeOf(partition, owner);
+    if (areMoved(partition)) return await this.lookUpAtHome(partition, owner);
     const { kept, ...ofConsumer } = positionIn(partition.machine.positionsLeft, named(owner));
     return { kept: kept && { ...kept, undecided: false }, ...ofConsumer };
   }
 
-  private askHomeOf(partition: ServedPartition, owner: Owner): Promise<Position> {
+  private lookUpAtHome(partition: ServedPartition, owner: Owner): Promise<Position> {
     const request = { place: placeOf(partition), ...named(owner) };
     return this.ask(homeOfOwner(owner), positionMethod, request);
   }
@@ -244,7 +244,7 @@ export class Positions {
       const message = "Cannot ask for positions: there are no homes of groups";
       return Promise.reject(new TrilogError("unavailable", message));
     }
-    return askHome(this.homes, home, method, request, { deadlineMs: REQUEST_MS }, []);
+    return askHome(this.homes, home, method, request, { deadlineMs: REQUEST_MS });
   }
 }
 

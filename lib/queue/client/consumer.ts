@@ -103,15 +103,10 @@ export class Consumer implements AsyncIterable<Message> {
     this.listeners = new RebalanceListeners(options, onThrown, access.clock, revokeMs);
     const has = (topic: string, partition: number) => this.at(topic, partition) !== undefined;
     this.others = new GroupWatch(access, { group, topics, until: this.settings.until, has });
-    const { strategy, sessionTimeoutMs, name: client, instanceId, patienceMs } = this.settings;
     this.membership = new GroupMembership(access, {
+      ...this.settings,
       group,
       topics,
-      strategy,
-      sessionTimeoutMs,
-      client,
-      instance: instanceId,
-      patienceMs,
       onAssigned: (assignment, member) => this.take(assignment, member),
       onExpelled: () => this.loseAll(),
       onSure: () => this.wakeUp(),

@@ -41,9 +41,9 @@ import { type Clock, sleep, type Timer } from "../../base/clock.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
 import type { Random } from "../../base/prng.ts";
+import type { ConsumerSettings } from "./consumer_options.ts";
 import type { GroupRequests } from "./group_requests.ts";
 import {
-  type AssignmentStrategy,
   type GrantedPartition,
   type GroupAssignment,
   groupHeartbeatMethod,
@@ -60,17 +60,11 @@ export interface GroupAccess {
   newRequestId(): string;
 }
 
-export interface MembershipOptions {
+type Setting = "strategy" | "sessionTimeoutMs" | "name" | "instanceId" | "patienceMs";
+
+export interface MembershipOptions extends Pick<ConsumerSettings, Setting> {
   readonly group: string;
   readonly topics: readonly string[];
-  readonly strategy: AssignmentStrategy;
-  readonly sessionTimeoutMs: number;
-  /** For people: which program this is. */
-  readonly client: string;
-  /** Name of its place in the group; null for none. */
-  readonly instance: string | null;
-  /** Time without any answer from the coordinator after which it fails, in milliseconds. */
-  readonly patienceMs: number;
   /** A newer assignment of the member of that name: called in order of generation. */
   readonly onAssigned: (assignment: GroupAssignment, member: string) => void;
   /** Nothing that was assigned is this consumer's any more. */
@@ -185,10 +179,10 @@ export class GroupMembership {
   }
 
   private async join(): Promise<void> {
-    const { group, topics, strategy, sessionTimeoutMs, client, instance } = this.options;
+    const { group, topics, strategy, sessionTimeoutMs, name, instanceId: instance } = this.options;
     const member = this.joining ??= this.access.newRequestId();
     const session = { strategy, sessionTimeoutMs, instance, returning: this.returning };
-    const request = { group, member, client, topics, ...session };
+    const request = { group, member, client: name, topics, ...session };
     await this.access.groups.request(joinGroupMethod, request, JOIN_MS);
     if (this.stopped) return this.departs ? await this.depart(member) : undefined;
     this.joining = null;
@@ -213,7 +207,7 @@ export class GroupMembership {
   }
 
   private async heartbeat(member: string, maxWaitMs: number): Promise<void> {
-    const { group, instance } = this.options;
+    const { group, instanceId: instance } = this.options;
     const request = {
       group,
       member,

@@ -142,6 +142,6 @@ async function askOne<Request, Answer>(
   const method = isRead ? { ...groupRequestMethod, isRead } : groupRequestMethod;
   const found = asker === null
     ? access.partitionRequest(HOMES_TOPIC, home, method, passed, bounds)
-    : askHome(access, home, method, passed, bounds, []);
+    : askHome(access, home, method, passed, bounds);
   return answer.decode(await found, name);
 }

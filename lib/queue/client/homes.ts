@@ -21,6 +21,17 @@ export interface HomesAccess extends Pick<PartitionRequests, "partitionRequest">
   readonly managers: Pick<Managers, "request">;
 }
 
+/** The answer of the home of a group or of a transactional id, where homes are known to be there. */
+export function askHomeOf<Request extends PartitionRequest, Answer>(
+  access: Pick<HomesAccess, "partitionRequest">,
+  name: string,
+  method: Method<Request, Answer>,
+  request: Omit<Request, keyof PartitionRequest>,
+  deadlineMs: number,
+): Promise<Answer> {
+  return access.partitionRequest(HOMES_TOPIC, homeOf(name), method, request, { deadlineMs });
+}
+
 /**
  * The answer of a home. Homes are made when one is first asked, on behalf of who consumes `topics`;
  * rejects with `unsupported_version` where the cluster cannot have any yet.
@@ -31,7 +42,7 @@ export async function askHome<Request extends PartitionRequest, Answer>(
   method: Method<Request, Answer>,
   request: Omit<Request, keyof PartitionRequest>,
   bounds: RequestBounds,
-  topics: readonly string[],
+  topics: readonly string[] = [],
 ): Promise<Answer> {
   const send = () => access.partitionRequest(HOMES_TOPIC, home, method, request, bounds);
   try {

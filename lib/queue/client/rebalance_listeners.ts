@@ -2,13 +2,7 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
-import type { PartitionListener, TopicPartition } from "./consumer_options.ts";
-
-export interface Listeners {
-  readonly onAssigned?: PartitionListener;
-  readonly onRevoked?: PartitionListener;
-  readonly onLost?: PartitionListener;
-}
+import type { ConsumerOptions, PartitionListener, TopicPartition } from "./consumer_options.ts";
 
 export class RebalanceListeners {
   /** Resolves when all calls so far have ended; null when none is under way. */
@@ -20,7 +14,7 @@ export class RebalanceListeners {
    * listener to partitions that go; else one that never resolves would end the consumer's work.
    */
   constructor(
-    private readonly listeners: Listeners,
+    private readonly listeners: Pick<ConsumerOptions, "onAssigned" | "onRevoked" | "onLost">,
     private readonly onThrown: (thrown: unknown) => void,
     private readonly clock: Clock,
     private readonly longestMs: number,

@@ -8,7 +8,6 @@ import { errorFromWire, TrilogError, type WireError } from "../../base/errors.ts
 import { BatchBuilder } from "../batch/batch_writer.ts";
 import type { Compression } from "../batch/compression.ts";
 import {
-  HOMES_TOPIC,
   keepOffsetsMethod,
   produceMethod,
   type ProducerIdentity,
@@ -16,7 +15,7 @@ import {
   type TransactionalOffset,
 } from "../protocol/mod.ts";
 import type { PartitionPin, TransactionAccess } from "./access.ts";
-import { homeOf } from "./homes.ts";
+import { askHomeOf } from "./homes.ts";
 import {
   type EncodedMessage,
   encodeMessage,
@@ -151,8 +150,7 @@ export class OpenTransaction implements Transaction {
     const partitions = added.map(({ topic, partition }) => ({ topic, partition }));
     const { client, id } = this.owner;
     const request = { asker: null, id, ...this.producer, partitions, groups };
-    const bounds = { deadlineMs: REQUEST_MS };
-    await client.partitionRequest(HOMES_TOPIC, homeOf(id), takePartMethod, request, bounds);
+    await askHomeOf(client, id, takePartMethod, request, REQUEST_MS);
     for (const outlet of added) outlet.takesPart = true;
   }
 
@@ -181,15 +179,7 @@ export class OpenTransaction implements Transaction {
   private async keep({ group, offsets }: GroupOffsets): Promise<void> {
     const { client } = this.owner;
     const request = { asker: null, ...this.producer, group, offsets };
-    const bounds = { deadlineMs: REQUEST_MS };
-    const home = homeOf(group);
-    const answer = await client.partitionRequest(
-      HOMES_TOPIC,
-      home,
-      keepOffsetsMethod,
-      request,
-      bounds,
-    );
+    const answer = await askHomeOf(client, group, keepOffsetsMethod, request, REQUEST_MS);
     const refusal = answer.errors.find((wire) => wire !== null);
     if (refusal !== undefined) throw errorFromWire(refusal as unknown as WireError);
   }

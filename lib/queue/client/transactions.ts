@@ -8,12 +8,11 @@ import { type Compression, compressions } from "../batch/compression.ts";
 import {
   beginProducerMethod,
   endTransactionMethod,
-  HOMES_TOPIC,
   type ProducerIdentity,
 } from "../protocol/mod.ts";
 import type { TransactionAccess } from "./access.ts";
 import type { Consumer, Uncommitted } from "./consumer.ts";
-import { askHome, homeOf } from "./homes.ts";
+import { askHome, askHomeOf, homeOf } from "./homes.ts";
 import { choiceOption, numberOption } from "./options.ts";
 import { Partitioner } from "./partitioner.ts";
 import { OpenTransaction, type Transaction } from "./transaction.ts";
@@ -154,41 +153,22 @@ class Writer {
     const bounds = { deadlineMs: DECISION_MS };
     this.timeoutMs = timeoutMs;
     this.producer = null;
-    return this.producer = await askHome(
-      client,
-      homeOf(id),
-      beginProducerMethod,
-      request,
-      bounds,
-      [],
-    );
+    return this.producer = await askHome(client, homeOf(id), beginProducerMethod, request, bounds);
   }
 
   /** Commits or aborts, and goes on in another epoch. */
   private async decide(commit: boolean): Promise<Outcome> {
-    const { producer } = this;
+    const { client, id, producer } = this;
     if (producer === null) return "unknown";
+    const request = { asker: null, id, ...producer, commit, renew: true };
     try {
-      this.producer = await this.end(producer, commit);
+      this.producer = await askHomeOf(client, id, endTransactionMethod, request, DECISION_MS);
       return commit ? "committed" : "aborted";
     } catch (thrown) {
       this.producer = null;
       // What is not committed by now never will be: the next one to begin aborts it.
       return commit && toTrilogError(thrown).outcomeUnknown ? "unknown" : "aborted";
     }
-  }
-
-  private async end(producer: ProducerIdentity, commit: boolean): Promise<ProducerIdentity> {
-    const { client, id } = this;
-    const request = { asker: null, id, ...producer, commit, renew: true };
-    const bounds = { deadlineMs: DECISION_MS };
-    return await client.partitionRequest(
-      HOMES_TOPIC,
-      homeOf(id),
-      endTransactionMethod,
-      request,
-      bounds,
-    );
   }
 }
 

@@ -7,11 +7,10 @@ import { assert } from "../../base/assert.ts";
 import { clusterRoutes } from "./cluster.ts";
 import { Consuming } from "./consuming.ts";
 import type { Queue } from "./exchange.ts";
-import { type HttpAnswer, type HttpRequest, success } from "./message.ts";
+import { success } from "./message.ts";
 import { type Observation, observationRoutes } from "./observation.ts";
 import { Producing } from "./producing.ts";
 import { namesIn, REFERENCE } from "./reference.ts";
-import type { RequestCounts } from "./request_counts.ts";
 import { HttpRouter, type HttpRouterOptions } from "./router.ts";
 import { streamRoute } from "./streaming.ts";
 import { topicRoutes } from "./topics.ts";
@@ -24,9 +23,7 @@ export interface HttpApiOptions extends Omit<HttpRouterOptions, OwnOptions> {
   readonly observation: Observation;
 }
 
-export class HttpApi {
-  private readonly router: HttpRouter;
-
+export class HttpApi extends HttpRouter {
   constructor(options: HttpApiOptions) {
     const { queue, observation } = options;
     const routes = [
@@ -48,21 +45,6 @@ export class HttpApi {
     });
     const { clock } = queue;
     const newIdentity = () => queue.newRequestId();
-    this.router = new HttpRouter({
-      ...options,
-      name: observation.name,
-      clock,
-      newIdentity,
-      routes: documented,
-    });
-  }
-
-  get counts(): RequestCounts {
-    return this.router.counts;
-  }
-
-  /** Answers a request; never rejects. */
-  handle(request: HttpRequest): Promise<HttpAnswer> {
-    return this.router.handle(request);
+    super({ ...options, name: observation.name, clock, newIdentity, routes: documented });
   }
 }

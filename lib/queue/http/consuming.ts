@@ -21,13 +21,11 @@ import {
   dequeueMethod,
   forgetMethod,
   type Method,
-  registerMethod,
   retireConsumerMethod,
   type WorkJob,
 } from "../protocol/mod.ts";
-import { nameOf } from "../access/access.ts";
 import type { PartitionRequest } from "../client/access.ts";
-import { type Exchange, type Queue, type Route, topicOf } from "./exchange.ts";
+import type { Exchange, Queue, Route } from "./exchange.ts";
 import { RequestHash } from "./identities.ts";
 import { type HttpAnswer, type JsonFields, success } from "./message.ts";
 import { RecentMap } from "../../base/lru.ts";
@@ -56,8 +54,9 @@ export class Consuming {
   }
 
   routes(): Route[] {
+    const register = (exchange: Exchange) => this.registrations.register(exchange, "consumer");
     return [
-      { method: "POST", path: "/consumer/register", run: (exchange) => this.register(exchange) },
+      { method: "POST", path: "/consumer/register", run: register },
       { method: "POST", path: "/consumer/consume", run: (exchange) => this.consume(exchange) },
       {
         method: "GET",
@@ -68,19 +67,6 @@ export class Consuming {
       { method: "GET", path: "/size", run: (exchange) => this.size(exchange) },
       { method: "DELETE", path: "/consumer", run: (exchange) => this.delete(exchange) },
     ];
-  }
-
-  private async register(exchange: Exchange): Promise<HttpAnswer> {
-    const { parameters, managers, leftMs, principal } = exchange;
-    const topic = topicOf(exchange);
-    const partition = parameters.optionalWhole("partition");
-    const given = parameters.requestId();
-    const requestId = given === null
-      ? this.queue.newRequestId()
-      : new RequestHash("register consumer", topic, partition, given, nameOf(principal)).id;
-    const request = { requestId, kind: "consumer", topic, partition } as const;
-    const { id, partitions } = await managers.request(registerMethod, request, leftMs());
-    return success({ consumer_id: id, partition_count: partitions });
   }
 
   private consume(exchange: Exchange): Promise<HttpAnswer> {

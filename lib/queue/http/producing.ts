@@ -3,10 +3,9 @@
 import { utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { nameOf } from "../access/access.ts";
 import { sendOneMessage } from "../client/one_message.ts";
-import { forgetMethod, registerMethod } from "../protocol/mod.ts";
-import { type Exchange, type Queue, type Route, topicOf } from "./exchange.ts";
+import { forgetMethod } from "../protocol/mod.ts";
+import type { Exchange, Queue, Route } from "./exchange.ts";
 import { RequestHash } from "./identities.ts";
 import { type HttpAnswer, success } from "./message.ts";
 import { RecentMap } from "../../base/lru.ts";
@@ -23,26 +22,12 @@ export class Producing {
   }
 
   routes(): Route[] {
+    const register = (exchange: Exchange) => this.registrations.register(exchange, "producer");
     return [
-      { method: "POST", path: "/producer/register", run: (exchange) => this.register(exchange) },
+      { method: "POST", path: "/producer/register", run: register },
       { method: "POST", path: "/producer/produce", run: (exchange) => this.produce(exchange) },
       { method: "DELETE", path: "/producer", run: (exchange) => this.delete(exchange) },
     ];
-  }
-
-  private async register(exchange: Exchange): Promise<HttpAnswer> {
-    const topic = topicOf(exchange);
-    const given = exchange.parameters.requestId();
-    const requestId = given === null
-      ? this.queue.newRequestId()
-      : new RequestHash("register producer", topic, given, nameOf(exchange.principal)).id;
-    const request = { requestId, kind: "producer", topic, partition: null } as const;
-    const { id, partitions } = await exchange.managers.request(
-      registerMethod,
-      request,
-      exchange.leftMs(),
-    );
-    return success({ producer_id: id, partition_count: partitions });
   }
 
   private async produce(exchange: Exchange): Promise<HttpAnswer> {

@@ -7,14 +7,18 @@
 import { sleep } from "../../base/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName, limits } from "../../base/limits.ts";
+import { nameOf } from "../access/access.ts";
 import type { PartitionPin } from "../client/access.ts";
 import {
+  registerMethod,
   type RegistrationAnswer,
   type RegistrationKind,
   registrationMethod,
 } from "../protocol/mod.ts";
 import { type Exchange, type Queue, topicOf } from "./exchange.ts";
 import { RecentMap } from "../../base/lru.ts";
+import { RequestHash } from "./identities.ts";
+import { type HttpAnswer, success } from "./message.ts";
 
 /** A registration, with the number and the topic of the request. */
 export interface Registered extends RegistrationAnswer {
@@ -46,6 +50,20 @@ export class Registrations {
   );
 
   constructor(private readonly queue: Queue) {}
+
+  /** Registers a producer or a consumer; only a consumer may name a partition. */
+  async register(exchange: Exchange, kind: RegistrationKind): Promise<HttpAnswer> {
+    const { parameters, managers, leftMs, principal } = exchange;
+    const topic = topicOf(exchange);
+    const named = kind === "consumer" ? [parameters.optionalWhole("partition")] : [];
+    const given = parameters.requestId();
+    const requestId = given === null
+      ? this.queue.newRequestId()
+      : new RequestHash(`register ${kind}`, topic, ...named, given, nameOf(principal)).id;
+    const request = { requestId, kind, topic, partition: named[0] ?? null };
+    const { id, partitions } = await managers.request(registerMethod, request, leftMs());
+    return success({ [`${kind}_id`]: id, partition_count: partitions });
+  }
 
   /**
    * Works with the producer or consumer that a request names, for the topic that it names. Rejects

@@ -96,7 +96,7 @@ export async function changeShareGroup(
     maxWaitMs: 0,
   };
   const bounds = { deadlineMs: REQUEST_MS };
-  await askHome(homesOf(host), homeOf(group), workMethod, request, bounds, []);
+  await askHome(homesOf(host), homeOf(group), workMethod, request, bounds);
 }
 
 export function requireName(name: string): string {

@@ -4,6 +4,7 @@
  * `../metadata/kafka_groups.ts` has the states and what follows where a process dies.
  */
 
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { CostlyAnswers } from "../../base/costly_answers.ts";
 import { Changes } from "../../base/changes.ts";
 import { toTrilogError } from "../../base/errors.ts";
@@ -32,13 +33,12 @@ import {
   type LeaveKafkaGroupAnswer,
   leaveKafkaGroupMethod,
   type LeaveKafkaGroupRequest,
-  type Method,
   type SyncKafkaGroupAnswer,
   syncKafkaGroupMethod,
   type SyncKafkaGroupRequest,
 } from "../protocol/mod.ts";
 import { assignedPartitions } from "../protocol/kafka_assignment.ts";
-import type { GroupContext } from "./context.ts";
+import type { GroupContext, ServeGroups } from "./context.ts";
 import { GroupLiveness, type LivingGroup } from "./group_liveness.ts";
 import { GroupMemory, MEMBER_BYTES } from "./group_memory.ts";
 import {
@@ -63,7 +63,6 @@ interface Decision {
 
 /** How often the leader looks for members that are silent and for rebalances whose time is over. */
 const LOOK_EVERY_MS = 100;
-const NOTHING = new Uint8Array(0);
 /** A longer description of groups takes a millisecond or more: all members of a group ask for it together. */
 const LONG_BYTES = 32 * 1024;
 
@@ -85,10 +84,7 @@ export class KafkaGroupCoordinator {
       this.looks.hasten();
     });
     // Brokers check the rights of the clients that they speak for.
-    const serveBrokers = <Request, Answer>(
-      method: Method<Request, Answer>,
-      run: (request: Request, call: Call) => Promise<Answer>,
-    ) => serve(method, run, "peers");
+    const serveBrokers: ServeGroups = (method, run) => serve(method, run, "peers");
     serveBrokers(joinKafkaGroupMethod, (request, call) => this.join(request, call));
     serveBrokers(syncKafkaGroupMethod, (request, call) => this.sync(request, call));
     serveBrokers(kafkaHeartbeatMethod, (request, call) => this.heartbeat(request, call));
@@ -242,7 +238,7 @@ export class KafkaGroupCoordinator {
       if (this.kafka(group)?.leader === member) {
         const { length } = this.kafka(group)?.members ?? [];
         if (this.isTooLarge(group, length, this.sizeWith(group, assignments))) {
-          return { refusal: "group_full", pending: false, assignment: NOTHING };
+          return { refusal: "group_full", pending: false, assignment: EMPTY_BYTES };
         }
         await this.options.learn(this.topicsIn(group, assignments));
         await this.run(assignKafkaGroup, group, { generation, assignments });
@@ -260,9 +256,9 @@ export class KafkaGroupCoordinator {
     leadership.require(`divide partitions of group ${group}`);
     const refusal = this.refuse(request, true);
     const kafka = this.kafka(group);
-    if (refusal !== "none") return { refusal, pending: false, assignment: NOTHING };
+    if (refusal !== "none") return { refusal, pending: false, assignment: EMPTY_BYTES };
     this.heard(group, member);
-    const assignment = this.memberOf(group, member)?.assignment ?? NOTHING;
+    const assignment = this.memberOf(group, member)?.assignment ?? EMPTY_BYTES;
     return { refusal, pending: kafka?.state === "assigning", assignment };
   }
 

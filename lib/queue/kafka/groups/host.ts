@@ -67,7 +67,7 @@ export function askFor<Request extends PartitionRequest & { readonly asker: Aske
 ): Promise<Answer> {
   const asker = askerOf(peer.login.principal!, peer.host);
   const full = { ...request, asker } as unknown as Omit<Request, keyof PartitionRequest>;
-  return askHome(homesOf(host), home, method, full, { deadlineMs }, []);
+  return askHome(homesOf(host), home, method, full, { deadlineMs });
 }
 
 /** The answer of a group's coordinator; null where none came in time: the client is to ask again. */
