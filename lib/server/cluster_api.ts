@@ -21,6 +21,8 @@ export interface ClusterApiOptions {
   readonly managers: readonly string[];
   /** See `Observation`; by default whether any manager answers. */
   readonly ready?: (deadlineMs: number) => Promise<void>;
+  /** See `Observation`. */
+  readonly isRegistered?: () => boolean;
   /** An address of its own, beside that of the process. */
   readonly listen?: string | undefined;
   /** Names under which browsers reach it, beside those of the managers. */
@@ -91,6 +93,7 @@ function newApi(client: Client, options: ClusterApiOptions, name: string): HttpA
       ready: options.ready ?? (async (deadlineMs) => {
         await asServer.request(metadataMethod, PROBE, deadlineMs);
       }),
+      isRegistered: options.isRegistered,
       metrics: async (address, deadlineMs) => {
         const request = { asker: name };
         return (await client.askServer(address, metricsMethod, request, deadlineMs)).families;

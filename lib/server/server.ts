@@ -31,7 +31,7 @@ interface ServedDisk {
 
 /** What the HTTP API has of its server. */
 export type HttpHost = Required<
-  Pick<ClusterApiOptions, "process" | "access" | "managers" | "ready">
+  Pick<ClusterApiOptions, "process" | "access" | "managers" | "ready" | "isRegistered">
 >;
 
 export interface ServerOptions extends Omit<ProcessOptions, "disk" | "syncTimes"> {
@@ -84,7 +84,10 @@ export function startServer(options: ServerOptions): StartedServer {
   }
   serveBoth(process.rpc, broker.process.rpc);
   const { ready } = manager;
-  const http = options.openHttp({ process, access, managers, ready });
+  // The first answer to a heartbeat follows the registration, and brings the broker's partitions.
+  let isHeard = false;
+  void broker.levelHeard.promise.then(() => isHeard = true);
+  const http = options.openHttp({ process, access, managers, ready, isRegistered: () => isHeard });
   const advice = adviseToJoin(node, options);
   if (options.maxLevel === 1) options.logger.warn("with --max-level 1 topics need three servers");
   void refuseOtherCluster(node, options);

@@ -1,9 +1,9 @@
 /**
  * Routes by which the cluster is watched: health of this manager, metrics of all servers.
  *
- * `/health` and `/health/ready` return 503 without a quorum of managers within a second. `/metrics`
- * asks every server and labels its counts with `server` and `role`; a silent one has `trilog_up 0`.
- * Only a partition's leader reports it, so sums are right.
+ * `/health` returns 503 without a quorum of managers within a second, `/health/ready` also until a
+ * server's own broker is registered. `/metrics` asks every server and labels its counts with `server`
+ * and `role`; a silent one has `trilog_up 0`. Only a partition's leader reports it, so sums are right.
  */
 
 import { type Clock, giveWay } from "../../base/clock.ts";
@@ -14,7 +14,7 @@ import {
   prometheusText,
   single,
 } from "../../base/metrics.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { metadataMethod } from "../protocol/mod.ts";
 import type { Exchange, Queue, Route } from "./exchange.ts";
 import { failure, type HttpAnswer, success, text } from "./message.ts";
@@ -25,6 +25,8 @@ export interface Observation {
   readonly name: string;
   /** Resolves when a quorum has confirmed a read of this manager; rejects with `unavailable`. */
   ready(deadlineMs: number): Promise<void>;
+  /** Whether the broker beside this manager is registered, where there is one. */
+  readonly isRegistered?: (() => boolean) | undefined;
   /** What the server at an address counts. */
   metrics(address: string, deadlineMs: number): Promise<readonly MetricFamily[]>;
 }
@@ -56,7 +58,7 @@ export function observationRoutes(
       method: "GET",
       path: "/health/ready",
       open: true,
-      run: (exchange) => health(observation, exchange),
+      run: (exchange) => health(observation, exchange, observation.isRegistered),
     },
     {
       method: "GET",
@@ -77,19 +79,21 @@ export function observationRoutes(
  * A manager that answers is live; one that reaches a quorum is ready. Probes need no login, so the
  * answer names no other server.
  */
-async function health(observation: Observation, { leftMs }: Exchange): Promise<HttpAnswer> {
+async function health(
+  observation: Observation,
+  { leftMs }: Exchange,
+  isRegistered = () => true,
+): Promise<HttpAnswer> {
   const fields = { manager: observation.name, live: true };
+  const unready = (code: ErrorCode, state: string) =>
+    failure(new TrilogError(code, `Cannot serve requests: ${state}`), { ...fields, ready: false });
   try {
     await observation.ready(Math.min(READY_MS, leftMs()));
-    return success({ ...fields, ready: true });
   } catch (thrown) {
-    const { code } = toTrilogError(thrown);
-    const error = new TrilogError(
-      code,
-      "Cannot serve requests: no quorum of managers confirms reads",
-    );
-    return failure(error, { ...fields, ready: false });
+    return unready(toTrilogError(thrown).code, "no quorum of managers confirms reads");
   }
+  if (!isRegistered()) return unready("unavailable", "this server's broker is not registered yet");
+  return success({ ...fields, ready: true });
 }
 
 /** What one server counts. */

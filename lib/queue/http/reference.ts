@@ -128,7 +128,11 @@ export const REFERENCE: Readonly<Record<string, RouteReference>> = {
     takes: [],
     answers: ["manager", "live"],
   },
-  "GET /health/ready": { does: "as /health", takes: [], answers: ["manager", "live", "ready"] },
+  "GET /health/ready": {
+    does: "as /health; a server's broker must be registered",
+    takes: [],
+    answers: ["manager", "live", "ready"],
+  },
   "GET /metrics": {
     does: "counters and gauges of all servers, as Prometheus text",
     takes: [],
