@@ -21,7 +21,7 @@ const REPAIR = `${MULTIRAFT}/repair_test.ts`;
 const MENDING = "consensus/storage/segment_repair_test.ts";
 const IDENTITY = "consensus/storage/identity_test.ts";
 const ROLLED_BACK = "consensus/node/rolled_back_test.ts";
-const JOIN = "consensus/node/join_test.ts";
+const JOIN = "consensus/node/member_plan_test.ts";
 const MEMBERS = "consensus/node/members_test.ts";
 const NODE = "consensus/node/node_test.ts";
 const ALONE = "consensus/node/single_node_recovery_test.ts";
@@ -129,7 +129,7 @@ export const TESTED_LISTS: readonly TestedList[] = [
     ],
   },
   {
-    source: "consensus/node/join_plan.ts",
+    source: "consensus/node/member_plan.ts",
     title: "States of a name",
     rows: [
       ["free", JOIN, "a name that no member has is not taken in"],

@@ -3,7 +3,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const BOOTSTRAP = "tests/consensus/node/bootstrap_test.ts";
-const JOIN = "tests/consensus/node/join_test.ts";
+const JOIN = "tests/consensus/node/member_plan_test.ts";
 const MEMBERS = "tests/consensus/node/members_test.ts";
 
 export const joinMutants: readonly Mutant[] = [
@@ -66,23 +66,23 @@ export const joinMutants: readonly Mutant[] = [
   },
   {
     name: "name-taken-after-a-short-pause",
-    file: "lib/consensus/node/join_plan.ts",
-    find: "return !isVoter || isGone ? shortMs : Math.max(shortMs, takeoverMs);",
-    put: "return shortMs;",
+    file: "lib/consensus/node/member_plan.ts",
+    find: "silentMs(id, view) >= view.takeoverMs",
+    put: "true",
     breaks: "A second process takes the name of a living node that paused for seconds.",
     killers: [JOIN],
   },
   {
     name: "one-predecessor-stays",
-    file: "lib/consensus/node/join_plan.ts",
-    find: "const leaving = [...others, request.replicaId];",
-    put: "const leaving = [...others.slice(0, 1), request.replicaId];",
+    file: "lib/consensus/node/member_plan.ts",
+    find: "{ voting: [id], leaving: others }",
+    put: "{ voting: [id], leaving: others.slice(0, 1) }",
     breaks: "A replacement leaves other identities of its name behind as dead voters.",
     killers: [JOIN],
   },
   {
     name: "removal-of-the-plain-name-only",
-    file: "lib/consensus/node/join_plan.ts",
+    file: "lib/consensus/node/member_plan.ts",
     find: "plainName(nodes[id].name) === plainName(name));",
     put: "nodes[id].name === name);",
     breaks: "Removing a name leaves its former identities behind.",
@@ -90,40 +90,40 @@ export const joinMutants: readonly Mutant[] = [
   },
   {
     name: "join-during-a-change",
-    file: "lib/consensus/node/join_plan.ts",
-    find: 'if (isJoint(membership) || membershipIndex > commit) return { kind: "wait" };',
+    file: "lib/consensus/node/member_plan.ts",
+    find: 'if (!isSettled(view.status)) return { kind: "wait" };',
     put: "",
     breaks: "A join is planned from a membership that is not committed.",
     killers: [JOIN],
   },
   {
     name: "learner-votes-before-it-caught-up",
-    file: "lib/consensus/node/join_plan.ts",
-    find: 'if (!hasCaughtUp(request.replicaId, status)) return { kind: "wait" };',
+    file: "lib/consensus/node/member_plan.ts",
+    find: 'if (!hasCaughtUp(id, view)) return { kind: "wait" };',
     put: "",
     breaks: "A blank learner becomes a voter at once.",
     killers: [JOIN],
   },
   {
     name: "uninvited-node-joins",
-    file: "lib/consensus/node/join_plan.ts",
-    find: "if (holders.length === 0 && !isWelcome) return refuseUninvited(request, view);",
+    file: "lib/consensus/node/member_plan.ts",
+    find: "if (holders.length === 0 && !isWelcome) return refuseUninvited(request, invited);",
     put: "",
     breaks: "Any node may join without an invitation.",
     killers: [JOIN],
   },
   {
     name: "leader-removes-itself",
-    file: "lib/consensus/node/member_service.ts",
-    find: "if (ids.includes(replica.status().id) && replica.raft.membership.voters.length > 1) {",
-    put: "if (ids === null) {",
+    file: "lib/consensus/node/member_plan.ts",
+    find: 'if (leaving.includes(status.id) && voters.length > 1) return { kind: "hand_over" };',
+    put: "",
     breaks: "A leader removes itself, and the others cannot learn how it ended.",
     killers: [MEMBERS],
   },
   {
     name: "removed-node-still-invited",
-    file: "lib/consensus/node/member_service.ts",
-    find: "        await this.propose(revokeContent(name), replica);\n",
+    file: "lib/consensus/node/member_plan.ts",
+    find: ", record: revokeContent(name)",
     put: "",
     breaks: "A removed node is taken in again by its old invitation.",
     killers: [MEMBERS],

@@ -7,7 +7,7 @@
  * another did: a member exists only if all are prepared, so there can be no second founding.
  *
  * *Joining*: a blank node that meets a member never founds. It asks until the cluster's leader
- * has taken it in (`join_driver.ts`), as a learner first, with an empty membership of its own,
+ * has taken it in (`member_plan.ts`), as a learner first, with an empty membership of its own,
  * so that it cannot campaign before it has received the cluster's log.
  *
  * *Equal servers* (`growth`) know their peers by addresses alone. One founds alone where it was given no
@@ -15,17 +15,16 @@
  */
 
 import { binary, type Decoded, list, nullable, record, token, word } from "../../base/codec.ts";
-import { type Clock, sleep } from "../../base/clock.ts";
+import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
-import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { atLevel, decodeMembership, encodeMembership } from "../raft/membership.ts";
 import type { Membership, NodeInfo, ReplicaId } from "../raft/types.ts";
 import type { RemoteIdentity } from "../net/handshake.ts";
-import type { Caller } from "../net/rpc_client.ts";
-import { type Growth, votersAmong } from "./growth_plan.ts";
-import { JOIN_METHOD, joinAnswerCodec, joinCodec } from "./join_driver.ts";
+import type { NodeContext } from "./context.ts";
+import { type Growth, identitiesOf, votersAmong } from "./member_plan.ts";
+import { JOIN_METHOD, joinAnswerCodec, joinCodec, type JoinRequest } from "./protocol.ts";
 
 export const HELLO_METHOD = "node.hello";
 export const PREPARE_METHOD = "node.prepare";
@@ -78,20 +77,15 @@ export interface BootstrapStore {
   isMember(): boolean;
 }
 
-export interface BootstrapOptions {
+export interface BootstrapOptions extends Pick<NodeContext, "clock" | "logger" | "caller"> {
   /** What this node replicates: nodes of another role are no peers. */
   readonly role: string;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly caller: Caller;
   readonly store: BootstrapStore;
   readonly self: () => NodeInfo;
   /** All nodes of `--peers`, this node included; addresses as seen from here. */
   readonly peers: readonly NodeInfo[];
   /** See `NodeOptions`. */
   readonly growth?: Growth | undefined;
-  /** The members that this node has learnt of; none while it is blank. */
-  readonly members: () => readonly NodeInfo[];
   readonly newClusterId: () => string;
   /** The highest level that a node takes part in; null: it has not said yet. */
   readonly levelOf: (replicaId: ReplicaId) => number | null;
@@ -107,6 +101,7 @@ export interface BootstrapOptions {
 
 const RETRY_MS = 100;
 const CALL_MS = 1_000;
+const ANNOUNCE_MS = 500;
 /** What keeps a node from its cluster is repeated in the log after this long. */
 const REPEAT_MS = 60_000;
 const MOST_STATES = 64;
@@ -114,25 +109,19 @@ const MOST_STATES = 64;
 export class Bootstrap {
   /** When each state was written to the log last. */
   private readonly loggedMs = new Map<string, number>();
-  private reason = "it asks its peers";
+  private announcedMs = -Infinity;
+  /** Why the node is not in a cluster, as far as it was seen last. */
+  waitingFor = "it asks its peers";
 
   constructor(private readonly options: BootstrapOptions) {}
-
-  /** Why the node is not in a cluster, as far as it was seen last. */
-  get waitingFor(): string {
-    return this.reason;
-  }
 
   /** Serves {@link HELLO_METHOD}. */
   hello(caller?: Pick<RemoteIdentity, "name" | "role">): Packable {
     const { store } = this.options;
-    const self = this.options.self();
     if (caller?.role === "peer" && this.state() !== "member") this.noticeStranger(caller.name);
     return helloCodec.encode({
       state: this.state(),
-      name: self.name,
-      replicaId: store.replicaId,
-      address: self.address,
+      ...this.request(),
       cluster: store.cluster ?? store.founding()?.cluster ?? null,
       role: this.options.role,
       peers: this.peerNames(),
@@ -181,23 +170,35 @@ export class Bootstrap {
     return this.options.store.founding() === null ? "blank" : "prepared";
   }
 
-  /** Asks the cluster's leader to take this node in, or to note its address. */
-  async announce(): Promise<void> {
-    const { name } = this.options.self();
-    const members = this.options.members().filter((member) => member.name !== name);
-    const answers = await Promise.all([...this.others(), ...members].map((peer) => this.ask(peer)));
-    await this.askToJoin(answers.filter(isReached));
+  /**
+   * A member that the membership lacks, or has under an old address or a former name, asks the
+   * leader. `join`: where this node leads, since a leader enters its own address. Never rejects.
+   */
+  async announce(membership: Membership, join?: (request: JoinRequest) => void): Promise<void> {
+    const { clock, logger, growth } = this.options;
+    const request = this.request();
+    const { name, address, replicaId } = request;
+    const own = membership.nodes[replicaId];
+    // Of equal servers some never vote; one that takes the place of another asks until it has it.
+    const isPlaced = membership.voters.includes(replicaId) ||
+      (growth !== undefined && identitiesOf(membership, name).length === 1);
+    if (isPlaced && own?.address === address && own.name === name) return;
+    if (clock.monotonicMs() - this.announcedMs < ANNOUNCE_MS) return;
+    this.announcedMs = clock.monotonicMs();
+    try {
+      if (join !== undefined) return void join(request);
+      const members = Object.values(membership.nodes).filter((member) => member.name !== name);
+      const answers = await Promise.all([...this.others(), ...members].map((one) => this.ask(one)));
+      await this.askToJoin(answers.filter(isReached));
+    } catch (thrown) {
+      const { message } = toTrilogError(thrown);
+      if (own === undefined) this.report(message);
+      else logger.debug("not recorded yet", { reason: message });
+    }
   }
 
-  /** Logs why a node that belongs to the cluster is not among its members. */
-  logMissing(error: TrilogError): void {
-    this.report(error.message);
-  }
-
-  /** What this node asks of the leader. */
-  joinRequest(): Packable {
-    const { name, address } = this.options.self();
-    return joinCodec.encode({ name, replicaId: this.options.store.replicaId, address });
+  private request(): JoinRequest {
+    return { ...this.options.self(), replicaId: this.options.store.replicaId };
   }
 
   private others(): readonly NodeInfo[] {
@@ -316,7 +317,7 @@ export class Bootstrap {
    * whether `--peers` names it or not.
    */
   private async askToJoin(answers: readonly Reached[]): Promise<void> {
-    const params = this.joinRequest();
+    const params = joinCodec.encode(this.request());
     const asked = new Set<string>();
     const errors: TrilogError[] = [];
     let next = answers.flatMap(({ state, reachedAt }) => state === "member" ? [reachedAt] : []);
@@ -372,7 +373,7 @@ export class Bootstrap {
 
   /** Logs what the node waits for, each state at most once a minute. */
   private report(state: string): void {
-    this.reason = state;
+    this.waitingFor = state;
     const nowMs = this.options.clock.monotonicMs();
     const loggedMs = this.loggedMs.get(state);
     if (loggedMs !== undefined && nowMs - loggedMs < REPEAT_MS) return;

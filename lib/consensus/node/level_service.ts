@@ -5,16 +5,15 @@
  */
 
 import { type Decoded, flag, list, nullable, record, text, whole } from "../../base/codec.ts";
-import type { Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { ServerProcess } from "../multiraft/process.ts";
 import { raise } from "../multiraft/raising.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import type { ReplicaId } from "../raft/types.ts";
+import { findLeader, type NodeContext } from "./context.ts";
 
 /** Served by every node; a manager asks for the right to administer the cluster before that. */
 export const LEVEL_METHOD = "group.level";
@@ -43,12 +42,8 @@ export interface Participant {
   readonly replicaId: ReplicaId;
 }
 
-export interface LevelServiceOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly process: Pick<ServerProcess, "caller" | "levelOfPeer" | "isConnected">;
-  readonly replica: () => Replica | null;
-  readonly addressOf: (id: ReplicaId) => string | undefined;
+export interface LevelServiceOptions extends NodeContext {
+  readonly process: Pick<ServerProcess, "levelOfPeer" | "isConnected">;
   /** Time for which all must take part in a level; default an hour. */
   readonly afterMs?: number | undefined;
 }
@@ -72,22 +67,15 @@ export class LevelService {
 
   /** The leader's answer, wherever the request arrives. */
   async answer(request: LevelRequest): Promise<LevelState> {
-    const replica = this.options.replica();
-    if (replica === null) throw unavailable("this node has not joined a cluster yet");
-    if (replica.isLeader) {
-      if (request.raise) await this.raiseNow(replica);
-      return this.state(replica);
+    const leader = findLeader(this.options, unavailable);
+    if (typeof leader !== "string") {
+      if (request.raise) await this.raiseNow(leader);
+      return this.state(leader);
     }
-    const { leader } = replica.raft;
-    const address = leader === null ? undefined : this.options.addressOf(leader);
-    if (address === undefined) throw unavailable("no leader is known");
     const { deadlineMs } = request;
     const params = levelRequestCodec.encode(request);
-    const { caller } = this.options.process;
-    return levelStateCodec.decode(
-      await caller.call(address, LEVEL_METHOD, params, { deadlineMs }),
-      "level",
-    );
+    const answer = await this.options.caller.call(leader, LEVEL_METHOD, params, { deadlineMs });
+    return levelStateCodec.decode(answer, "level");
   }
 
   /** Call it a few times a second. */

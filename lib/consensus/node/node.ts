@@ -20,15 +20,16 @@ import { openSegmentLog } from "../storage/segment_log.ts";
 import type { LogStore, OpenOptions } from "../storage/store.ts";
 import { Bootstrap, HELLO_METHOD, PREPARE_METHOD } from "./bootstrap.ts";
 import { CatchUp, type CaughtUp, Observers } from "./catch_up.ts";
-import type { Growth } from "./growth_plan.ts";
+import type { NodeContext } from "./context.ts";
 import { GroupService, PROPOSE_METHOD, type ReadMode } from "./group_service.ts";
-import { JOIN_METHOD, JoinDriver } from "./join_driver.ts";
-import { identitiesOf, whyFormer } from "./join_plan.ts";
 import { LEVEL_METHOD, LevelService } from "./level_service.ts";
+import { type Growth, whyFormer } from "./member_plan.ts";
 import { MemberService } from "./member_service.ts";
 import {
   COMMANDS_METHOD,
   commandsCodec,
+  JOIN_METHOD,
+  joinCodec,
   MEMBER_METHOD,
   type NodeStatus,
   nodeStatusCodec,
@@ -97,7 +98,6 @@ export class Node {
   /** The machine that is replicated, without the sessions around it. */
   readonly machine: RememberingMachine;
   private readonly bootstrap: Bootstrap;
-  private readonly joins: JoinDriver;
   /** Looks after the group's level. */
   readonly levels: LevelService;
   /** Adds and removes members, wherever the leader is. */
@@ -111,7 +111,6 @@ export class Node {
   /** Addresses in force when this process started: `--peers` names these. */
   private readonly firstAddresses = new Map<string, string>();
   private careTimer: Timer | null = null;
-  private announcedAtMs = -Infinity;
   private stopping = false;
 
   private constructor(private readonly options: NodeOptions) {
@@ -131,58 +130,37 @@ export class Node {
       requireKnownState: (state) => this.replicated.requireKnown(state),
       wantedLevel: () => this.foundedLevel,
     }, role);
-    const { caller } = this.process;
-    this.service = new GroupService({
-      clock: this.clock,
-      random: options.random,
-      caller,
+    const { clock, logger, random, reads, electionTimeoutMs, growth } = options;
+    const context: NodeContext = {
+      clock,
+      logger,
+      caller: this.process.caller,
       replica: () => this.current,
-      waitingFor: () => this.bootstrap.waitingFor,
       addressOf: (id) => this.addressOf(id),
-      reads: options.reads,
-    });
-    this.joins = new JoinDriver({
-      clock: this.clock,
-      logger: options.logger,
-      electionTimeoutMs: options.electionTimeoutMs,
-      takeoverMs: options.takeoverMs ?? limits.takeoverMs,
-      growth: options.growth,
-      replica: () => this.current,
-      invitations: () => this.replicated.invitations,
-    });
+    };
+    const waitingFor = () => this.bootstrap.waitingFor;
+    this.service = new GroupService({ ...context, random, waitingFor, reads });
     this.membership = new MemberService({
-      clock: this.clock,
-      caller,
-      joins: this.joins,
+      ...context,
+      rules: { electionTimeoutMs, takeoverMs: options.takeoverMs ?? limits.takeoverMs, growth },
       invitations: () => this.replicated.invitations,
-      replica: () => this.current,
-      addressOf: (id) => this.addressOf(id),
       handOver: () => this.process.startHandOver(),
     });
-    this.levels = new LevelService({
-      clock: this.clock,
-      logger: options.logger,
-      replica: () => this.current,
-      addressOf: (id) => this.addressOf(id),
-      process: this.process,
-      afterMs: options.levelAfterMs,
-    });
-    this.bootstrap = this.newBootstrap(role);
+    const afterMs = options.levelAfterMs;
+    this.levels = new LevelService({ ...context, process: this.process, afterMs });
+    this.bootstrap = this.newBootstrap(context, role);
   }
 
-  private newBootstrap(role: string): Bootstrap {
+  private newBootstrap(context: NodeContext, role: string): Bootstrap {
     const { options } = this;
-    const { directory, caller } = this.process;
+    const { directory } = this.process;
     return new Bootstrap({
+      ...context,
       role,
-      clock: this.clock,
-      logger: options.logger,
-      caller,
       store: directory,
       self: () => ({ name: options.name, address: this.process.address }),
       peers: options.peers,
       growth: options.growth,
-      members: () => Object.values(this.current?.raft.membership.nodes ?? {}),
       newClusterId: options.newIdentity,
       levelOf: (id) => this.process.levelOfPeer(id),
       stopped: () => this.stopping,
@@ -279,7 +257,11 @@ export class Node {
     const { rpc } = this.process;
     rpc.handle(HELLO_METHOD, (_, { caller }) => this.bootstrap.hello(caller), "peers");
     rpc.handle(PREPARE_METHOD, (params) => this.bootstrap.prepare(params), "peers");
-    rpc.handle(JOIN_METHOD, (params) => this.joins.request(params), "peers");
+    rpc.handle(
+      JOIN_METHOD,
+      (params) => this.membership.join(joinCodec.decode(params, "join request")),
+      "peers",
+    );
     rpc.handle(PROPOSE_METHOD, (params) => this.service.servePropose(params), "peers");
     const { reach } = this.options;
     rpc.handle(COMMANDS_METHOD, (params) => this.serveCommands(params), reach);
@@ -422,15 +404,13 @@ export class Node {
   private membershipCommitted(membership: Membership, previous: Membership): void {
     for (const id of Object.keys(previous.nodes)) {
       if (membership.nodes[id] !== undefined) continue;
-      if (id === this.process.directory.replicaId) this.endAsFormer(membership);
-      else this.process.supersede(id);
+      if (id !== this.process.directory.replicaId) this.process.supersede(id);
+      else this.endAsFormer(whyFormer(membership, this.options.name));
     }
   }
 
-  private endAsFormer(membership: Membership): void {
-    const { name } = this.options;
-    const message = `Cannot take part as ${name}: ${whyFormer(membership, name)}`;
-    this.fatal(new TrilogError("superseded", message));
+  private endAsFormer(why: string): void {
+    this.fatal(new TrilogError("superseded", `Cannot take part as ${this.options.name}: ${why}`));
   }
 
   private lastCatchUp(): NodeStatus["caughtUp"] {
@@ -442,41 +422,18 @@ export class Node {
 
   /** Looks after joins, and after this node's own place in the membership. */
   private care(): void {
-    if (this.stopping) return;
-    if (this.current !== null) raiseBeforeCommand(this.current, this.foundedLevel);
-    this.joins.tick();
+    const replica = this.current;
+    if (this.stopping || replica === null) return;
+    raiseBeforeCommand(replica, this.foundedLevel);
+    this.membership.tick();
     this.levels.tick();
-    this.announceIfMissing();
-  }
-
-  /** A member that the membership lacks, or has under an old address or a former name, asks. */
-  private announceIfMissing(): void {
-    if (this.current === null) return;
-    const { membership, isRemoved } = this.current.raft;
-    if (isRemoved) {
-      const message = `Cannot take part as ${this.options.name}: it was removed, or another ` +
-        "identity took its place, while it was away";
-      return this.fatal(new TrilogError("superseded", message));
+    if (replica.raft.isRemoved) {
+      return this.endAsFormer(
+        "it was removed, or another identity took its place, while it was away",
+      );
     }
-    const own = membership.nodes[this.process.directory.replicaId];
-    const { address, directory: { replicaId } } = this.process;
-    // Of equal servers some never vote; one that takes the place of another asks until it has it.
-    const isPlaced = membership.voters.includes(replicaId) ||
-      (this.options.growth !== undefined &&
-        identitiesOf(membership, this.options.name).length === 1);
-    if (isPlaced && own?.address === address && own.name === this.options.name) return;
-    const nowMs = this.clock.monotonicMs();
-    if (nowMs - this.announcedAtMs < 500) return;
-    this.announcedAtMs = nowMs;
-    // A leader is among those that record addresses: it enters its own.
-    const announced = this.current.isLeader
-      ? Promise.try(() => this.joins.request(this.bootstrap.joinRequest()))
-      : this.bootstrap.announce();
-    announced.catch((thrown) => {
-      const error = toTrilogError(thrown);
-      if (own === undefined) this.bootstrap.logMissing(error);
-      else this.options.logger.debug("not recorded yet", { reason: error.message });
-    });
+    const join = replica.isLeader ? this.membership.join.bind(this.membership) : undefined;
+    void this.bootstrap.announce(replica.raft.membership, join);
   }
 
   private fatal(thrown: unknown): void {

@@ -1,4 +1,4 @@
-/** What a node of a single group answers to clients: commands, questions and its status. */
+/** What a node of a single group answers to others: commands, questions, members, its status. */
 
 import { binary, type Codec, type Decoded, flag, list, nullable } from "../../base/codec.ts";
 import { name, record, text, token, whole, word } from "../../base/codec.ts";
@@ -11,6 +11,7 @@ export const COMMANDS_METHOD = "group.commands";
 export const QUERIES_METHOD = "group.queries";
 export const STATUS_METHOD = "group.status";
 export const MEMBER_METHOD = "node.member";
+export const JOIN_METHOD = "node.join";
 
 /**
  * How long a node may work on a call, in milliseconds. A node takes no longer than `limits.callMs`,
@@ -80,6 +81,13 @@ export type MemberChange = Omit<Decoded<typeof memberChangeCodec>, "deadlineMs">
  */
 export const memberStateCodec = word("invited", "learner", "voter", "removed");
 export type MemberState = Decoded<typeof memberStateCodec>;
+
+/** A node that wants a place, and where it is reached. */
+export const joinCodec = record({ name: token, replicaId: token, address: token });
+export type JoinRequest = Decoded<typeof joinCodec>;
+
+/** The members, as the leader has them: a joining node must be able to answer them. */
+export const joinAnswerCodec = record({ membership: binary });
 
 const memberCodec = record({
   name: text,

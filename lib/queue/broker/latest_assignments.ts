@@ -1,6 +1,6 @@
 /** The newest assignments that this broker has heard of, by group and by replica id. */
 
-import { formerName } from "../../consensus/node/join_plan.ts";
+import { formerName } from "../../consensus/node/member_plan.ts";
 import type { NodeInfo, ReplicaId } from "../../consensus/raft/types.ts";
 import type { AssignedReplica, Assignments, CompactionSettings, Peer } from "../protocol/mod.ts";
 

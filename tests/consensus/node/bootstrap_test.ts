@@ -2,7 +2,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { createLogger } from "../../../lib/base/logger.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
-import { encodeMembership } from "../../../lib/consensus/raft/membership.ts";
+import { encodeMembership, NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
   Bootstrap,
@@ -11,16 +11,11 @@ import {
   HELLO_METHOD,
   PREPARE_METHOD,
 } from "../../../lib/consensus/node/bootstrap.ts";
-import {
-  JOIN_METHOD,
-  joinAnswerCodec,
-  joinCodec,
-} from "../../../lib/consensus/node/join_driver.ts";
+import { JOIN_METHOD, joinAnswerCodec, joinCodec } from "../../../lib/consensus/node/protocol.ts";
 import { SimClock } from "../../../lib/tools/sim/clock.ts";
 import { SimProcess } from "../../../lib/tools/sim/process.ts";
 import { VirtualTime } from "../../virtual_time.ts";
 
-const NO_MEMBERS = { voters: [], outgoing: [], learners: [], learnersNext: [], nodes: {} };
 const PEERS = ["a1", "a2", "a3"].map((name) => ({ name, address: `${name}:1` }));
 
 /** What a node keeps over a crash. */
@@ -90,7 +85,6 @@ class World extends VirtualTime {
       store,
       self: () => ({ name, address: `${name}:1` }),
       peers,
-      members: () => [],
       newClusterId: () => `cluster${++this.clusters}`,
       levelOf: () => 1,
       stopped: () => !process.alive,
@@ -112,6 +106,24 @@ class World extends VirtualTime {
 
   get all(): Member[] {
     return [...this.members.values()];
+  }
+
+  async allAreMembers(): Promise<void> {
+    await this.until("all are members", () => this.all.every(({ store }) => store.isMember()));
+  }
+
+  async foundsNothing(): Promise<void> {
+    await this.scheduler.runUntil(30_000);
+    assert(this.all.every(({ store }) => !store.isMember() && store.founding() === null));
+  }
+
+  /** A member returns blank, and is taken in. */
+  async wipe(name: string): Promise<Store> {
+    this.crash(name);
+    const { store } = this.start(name);
+    await this.until(`${name} has joined`, () => store.isMember());
+    assert(this.joined.includes(store.replicaId));
+    return store;
   }
 
   private async call(
@@ -146,10 +158,15 @@ class World extends VirtualTime {
   }
 }
 
-Deno.test("three blank nodes found one cluster with all of them as voters", async () => {
+async function founded(): Promise<World> {
   const world = new World();
   for (const { name } of PEERS) world.start(name);
-  await world.until("all are members", () => world.all.every(({ store }) => store.isMember()));
+  await world.allAreMembers();
+  return world;
+}
+
+Deno.test("three blank nodes found one cluster with all of them as voters", async () => {
+  const world = await founded();
   const ids = world.all.map(({ store }) => store.replicaId).sort();
   for (const { store } of world.all) {
     assertEquals(store.cluster, "cluster1");
@@ -161,16 +178,13 @@ Deno.test("no node founds while one of --peers is missing", async () => {
   const world = new World();
   world.start("a1");
   world.start("a2");
-  await world.scheduler.runUntil(30_000);
-  assert(world.all.every(({ store }) => !store.isMember() && store.founding() === null));
+  await world.foundsNothing();
   world.start("a3");
-  await world.until("all are members", () => world.all.every(({ store }) => store.isMember()));
+  await world.allAreMembers();
 });
 
 Deno.test("a member refuses to prepare another founding, and so does a node that is not in it", async () => {
-  const world = new World();
-  for (const { name } of PEERS) world.start(name);
-  await world.until("all are members", () => world.all.every(({ store }) => store.isMember()));
+  const world = await founded();
   const { bootstrap, store } = world.members.get("a2")!;
   const before = store.founding();
   const foundingOf = (voter: string) => {
@@ -192,8 +206,7 @@ Deno.test("nodes whose --peers differ found nothing, and each says why", async (
   world.start("a1", undefined, two);
   world.start("a2");
   world.start("a3");
-  await world.scheduler.runUntil(30_000);
-  assert(world.all.every(({ store }) => !store.isMember() && store.founding() === null));
+  await world.foundsNothing();
   const says = (name: string, text: string) =>
     world.log.filter((line) => line.startsWith(`${name} `) && line.includes(text)).length;
   const differ = "--peers must name the same nodes everywhere: a1,a2,a3 here, a1,a2 at a1";
@@ -207,8 +220,7 @@ Deno.test("nodes of different roles that name each other found nothing, and join
   world.start("a1");
   world.start("a2");
   world.start("a3", undefined, PEERS, "kv");
-  await world.scheduler.runUntil(30_000);
-  assert(world.all.every(({ store }) => !store.isMember() && store.founding() === null));
+  await world.foundsNothing();
   const reason = "waiting for a3: it is of role kv, this node is of role bank";
   assert(world.log.some((line) => line.startsWith("a1 ") && line.includes(reason)));
 });
@@ -225,41 +237,25 @@ Deno.test("a node that waits says for which peer, at which address, and why", as
 });
 
 Deno.test("a blank node that meets a member asks to be taken in and never founds", async () => {
-  const world = new World();
-  for (const { name } of PEERS) world.start(name);
-  await world.until("all are members", () => world.all.every(({ store }) => store.isMember()));
-  world.crash("a3");
-  const wiped = world.start("a3");
-  await world.until("it has joined", () => wiped.store.isMember());
-  assertEquals(wiped.store.cluster, "cluster1");
-  assertEquals(wiped.store.founding(), null);
-  assert(world.joined.includes(wiped.store.replicaId));
+  const store = await (await founded()).wipe("a3");
+  assertEquals([store.cluster, store.founding()], ["cluster1", null]);
 });
 
 Deno.test("a blank node follows refusals to a leader that its --peers does not name", async () => {
-  const world = new World();
-  for (const { name } of PEERS) world.start(name);
-  await world.until("all are members", () => world.all.every(({ store }) => store.isMember()));
+  const world = await founded();
   const store = new Store("a4-1");
   store.becomeMember("cluster1");
   world.start("a4", store);
   world.leader = "a4";
-  world.crash("a3");
-  const wiped = world.start("a3");
-  await world.until("it has joined", () => wiped.store.isMember());
-  assert(world.joined.includes(wiped.store.replicaId));
+  await world.wipe("a3");
   assertEquals(world.named.get("a3"), ["a4-1"], "it can answer the leader");
 });
 
 Deno.test("one blank node after the other is taken in, also by those that were taken in before", async () => {
-  const world = new World();
-  for (const { name } of PEERS) world.start(name);
-  await world.until("all are members", () => world.all.every(({ store }) => store.isMember()));
+  const world = await founded();
   for (const { name } of PEERS) {
-    world.crash(name);
-    const wiped = world.start(name);
-    await world.until(`${name} has joined`, () => wiped.store.isMember());
-    assertEquals([wiped.store.cluster, wiped.store.founding()], ["cluster1", null]);
+    const store = await world.wipe(name);
+    assertEquals([store.cluster, store.founding()], ["cluster1", null]);
   }
 });
 
@@ -277,7 +273,7 @@ Deno.test("with lost frames, crashes and wiped nodes there is still one cluster"
       world.start(name, wiped ? undefined : store);
     }
     world.loss = 0;
-    await world.until("all are members", () => world.all.every(({ store }) => store.isMember()));
+    await world.allAreMembers();
     const clusters = new Set(world.all.map(({ store }) => store.cluster));
     assertEquals(clusters.size, 1, `seed ${seed}`);
   }

@@ -1,4 +1,4 @@
-/** Joins, replacements and removals on virtual time, with the leader's driver and service. */
+/** Joins, replacements and removals on virtual time, with the nodes' member services. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
@@ -6,10 +6,8 @@ import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { handOverLeaderships } from "../../../lib/consensus/multiraft/hand_over.ts";
-import { isJoint } from "../../../lib/consensus/raft/membership.ts";
 import type { Invitations } from "../../../lib/consensus/node/invitations.ts";
-import { joinCodec, JoinDriver } from "../../../lib/consensus/node/join_driver.ts";
-import { identitiesOf } from "../../../lib/consensus/node/join_plan.ts";
+import { identitiesOf, isSettled } from "../../../lib/consensus/node/member_plan.ts";
 import { MemberService } from "../../../lib/consensus/node/member_service.ts";
 import type { MemberChange, MemberState } from "../../../lib/consensus/node/protocol.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
@@ -18,17 +16,12 @@ import { type Node, Register, TestCluster, TIMING } from "../multiraft/cluster.t
 const TAKEOVER_MS = 10_000;
 const QUIESCENT = "Cannot take in n4 yet: the group was quiescent";
 
-interface Services {
-  readonly joins: JoinDriver;
-  readonly members: MemberService;
-}
-
 /** Three members n1 to n3; other nodes ask for a place as `lib/consensus/node/node.ts` has them ask. */
 class Club {
   readonly cluster = new TestCluster(3, ["g"], 1, {
     newMachine: () => new SessionMachine(new Register()),
   });
-  private readonly services = new Map<Node, Services>();
+  private readonly services = new Map<Node, MemberService>();
 
   constructor() {
     for (const node of this.cluster.nodes) this.equip(node);
@@ -36,26 +29,18 @@ class Club {
 
   private equip(node: Node): void {
     const replica = () => node.process.alive ? this.cluster.replica(node) : null;
-    const invitations = () => this.invitations(node);
     const { clock } = node;
-    const electionTimeoutMs = TIMING.electionTimeoutMs;
-    const shared = { clock, replica, invitations };
-    const joins = new JoinDriver({
-      ...shared,
-      logger: silentLogger,
-      electionTimeoutMs,
-      takeoverMs: TAKEOVER_MS,
-    });
     const members = new MemberService({
-      ...shared,
-      joins,
+      ...{ clock, replica, logger: silentLogger },
+      rules: { electionTimeoutMs: TIMING.electionTimeoutMs, takeoverMs: TAKEOVER_MS },
+      invitations: () => this.invitations(node),
       caller: { call: (address, _, params) => this.call(address, params) },
       addressOf: (id) => replica()?.raft.membership.nodes[id]?.address,
       handOver: () => handOverLeaderships(node.host.replicas(), () => true),
     });
-    this.services.set(node, { joins, members });
+    this.services.set(node, members);
     const tick = () => {
-      joins.tick();
+      members.tick();
       clock.after(100, tick);
     };
     tick();
@@ -69,7 +54,7 @@ class Club {
     const node = this.cluster.running.find((other) => other.address === address);
     await new Promise<void>((resolve) => this.cluster.scheduler.after(1, "call", resolve));
     if (node === undefined) throw new TrilogError("unavailable", "Cannot call: none is there");
-    return await this.services.get(node)!.members.serve(params, {
+    return await this.services.get(node)!.serve(params, {
       signal: new AbortController().signal,
     });
   }
@@ -98,7 +83,7 @@ class Club {
   ask(node: Node, name: string): TrilogError | null {
     const request = { name, replicaId: node.id, address: node.address };
     try {
-      this.services.get(this.leader!)!.joins.request(joinCodec.encode(request));
+      this.services.get(this.leader!)!.join(request);
       return null;
     } catch (thrown) {
       return toTrilogError(thrown);
@@ -125,16 +110,13 @@ class Club {
 
   change(change: Partial<MemberChange> & Pick<MemberChange, "action" | "name">, at?: Node) {
     const whole = { address: null, replaces: null, ...change };
-    const { members } = this.services.get(at ?? this.leader!)!;
+    const members = this.services.get(at ?? this.leader!)!;
     return this.cluster.settle<MemberState>(members.change(whole, 2_000));
   }
 
   async isSettled(): Promise<void> {
     await this.cluster.until("the membership is settled", () => {
-      const { leader } = this;
-      if (leader === undefined) return false;
-      const { membership, membershipIndex, commit } = this.cluster.replica(leader).status();
-      return !isJoint(membership) && membershipIndex <= commit;
+      return this.leader !== undefined && isSettled(this.cluster.replica(this.leader).status());
     });
   }
 }

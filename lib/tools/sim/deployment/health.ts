@@ -2,7 +2,7 @@
 
 import { raftGroup } from "../../../queue/broker/hosting_notes.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
-import { votersAmong } from "../../../consensus/node/growth_plan.ts";
+import { votersAmong } from "../../../consensus/node/member_plan.ts";
 import { copiesOf } from "../../../queue/metadata/copies.ts";
 import { votersOf } from "../../../queue/protocol/voters.ts";
 import type { Deployment } from "./deployment.ts";

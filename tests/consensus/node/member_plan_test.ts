@@ -1,0 +1,215 @@
+/**
+ * A membership is written `VOTERS + LEARNERS`, a member `ID:NAME@ADDRESS`, or by its id alone where
+ * that is its name and address, too. `a` leads, and its log has 100 entries.
+ */
+
+import { assertEquals, assertMatch } from "@std/assert";
+import { Invitations, inviteContent } from "../../../lib/consensus/node/invitations.ts";
+import * as plan from "../../../lib/consensus/node/member_plan.ts";
+import { NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
+
+const NOW_MS = 100_000;
+const TAKEOVER_MS = 60_000;
+const growth = { replaceAfterMs: 1_000, mayFound: true };
+
+interface Setting {
+  /** Milliseconds since members were heard; the others were just now. */
+  readonly silent?: Readonly<Record<string, number>>;
+  /** Members that have three entries only. */
+  readonly behind?: string;
+  readonly invited?: { name: string; address: string; replaced: string[] };
+  readonly growth?: plan.Growth;
+  readonly outgoing?: string[];
+  readonly membershipIndex?: number;
+}
+
+function memberOf(text: string) {
+  const [replicaId, name = replicaId, address = replicaId] = text.split(/[:@]/);
+  return { replicaId, name, address };
+}
+
+function viewOf(members: string, setting: Setting): plan.MemberView {
+  const { silent = {}, behind = "", invited, growth, outgoing = [], membershipIndex = 0 } = setting;
+  const halves = members.split(" + ").map((half) => half.split(" ").map(memberOf));
+  const [voters, learners = []] = halves.map((half) => half.map(({ replicaId }) => replicaId));
+  const nodes = Object.fromEntries(
+    halves.flat().map(({ replicaId, ...node }) => [replicaId, node]),
+  );
+  const progress = Object.keys(nodes).filter((id) => id !== "a").map((id) => ({
+    ...{ id, next: 101, state: "replicate" as const, inflightMessages: 0, sinceMs: 0 },
+    match: behind.includes(id) ? 3 : 100,
+    lastHeardMs: NOW_MS - (silent[id] ?? 0),
+  }));
+  const invitations = new Invitations();
+  if (invited) invitations.apply(inviteContent({ ...invited, replaces: null }), 0);
+  const membership = { ...NO_MEMBERS, voters, outgoing, learners, nodes };
+  const last = { index: 100, term: 1 };
+  return {
+    ...{ electionTimeoutMs: 300, takeoverMs: TAKEOVER_MS, growth, invitations },
+    ...{ nowMs: NOW_MS, stampMs: () => 0, isQuiescent: false, awakeSinceMs: 0 },
+    status: { id: "a", membership, membershipIndex, commit: 100, last, progress },
+  };
+}
+
+/** The next membership, the code and words of a refusal, the state that is answered, or the kind. */
+function textOf(step: plan.Step): string {
+  if (step.kind === "refuse") return `${step.error.code}: ${step.error.message}`;
+  if (step.kind !== "change") return step.kind === "answer" ? step.state : step.kind;
+  const { voters, learners, nodes } = step.target;
+  const member = (id: string) =>
+    nodes[id].name === id ? id : `${id}:${nodes[id].name}@${nodes[id].address}`;
+  return [voters, learners].map((ids) => ids.map(member).join(" ")).filter(Boolean).join(" + ");
+}
+
+function join(asker: string, members: string, setting: Setting = {}): string {
+  return textOf(plan.planJoin(memberOf(asker), viewOf(members, setting)));
+}
+
+const FULL = "a b c:n3@3";
+const WIPED = "d:n3@3";
+/** After the first step: the wiped node learns beside its old identity. */
+const LEARNING = "a b c:n3~c@3 + d:n3@3";
+const silent = { c: 1_000 };
+const TAKEN = /^unavailable: /;
+
+Deno.test("a wiped node is taken in as a learner while its old identity is dead", () => {
+  assertEquals(join(WIPED, FULL, { silent }), LEARNING);
+});
+
+Deno.test("an identity that is alive keeps its place", () => {
+  assertMatch(join(WIPED, FULL), /^unavailable: .* identity c .* is alive$/);
+});
+
+Deno.test("the leader's own name is never given away", () => {
+  assertMatch(join("d:a@a", FULL, { silent }), TAKEN);
+});
+
+Deno.test("a name that no member has is not taken in", () => {
+  assertMatch(join("d:n9@3", FULL, { silent }), /^invalid_membership: /);
+});
+
+Deno.test("a learner waits until it has caught up, then takes the old identity's place", () => {
+  assertEquals(join(WIPED, LEARNING, { silent, behind: "d" }), "wait");
+  assertEquals(join(WIPED, LEARNING, { silent }), "a b d:n3@3");
+});
+
+Deno.test("the old identity that returns before the swap keeps its vote", () => {
+  assertMatch(join(WIPED, LEARNING), TAKEN);
+  assertEquals(join("c:n3@3", LEARNING), FULL);
+});
+
+Deno.test("a blank node at another address takes a name only after a long silence", () => {
+  const after = (c: number) => join("d:n3@33", FULL, { silent: { c } });
+  assertMatch(after(TAKEOVER_MS - 1), /^unavailable: .*silent.* after 60 s .*n3=33$/);
+  assertEquals(after(TAKEOVER_MS), "a b c:n3~c@3 + d:n3@33");
+});
+
+Deno.test("a command lets a blank node at its address take the name of a dead member at once", () => {
+  const invited = { name: "n3", address: "33", replaced: ["c"] };
+  assertEquals(join("d:n3@33", FULL, { silent, invited }), "a b c:n3~c@3 + d:n3@33");
+  assertMatch(join("d:n3@33", FULL, { invited }), TAKEN);
+  assertMatch(join("d:n3@34", FULL, { silent, invited }), TAKEN);
+  assertMatch(join("d:n3@33", FULL, { silent, invited: { ...invited, replaced: ["z"] } }), TAKEN);
+});
+
+Deno.test("a second blank node takes the place of a silent first one, whatever their order by id", () => {
+  for (const second of ["0:n3@3", "e:n3@3"]) {
+    assertMatch(join(second, LEARNING, { silent }), TAKEN, "the first lives");
+    const both = { silent: { c: 1_000, d: 1_000 }, behind: "d" };
+    assertEquals(join(second, LEARNING, both), `a b c:n3~c@3 + ${second}`);
+  }
+});
+
+Deno.test("a learner that votes takes the place of every other identity of its name", () => {
+  const crowded = "a b c:n3~c@3 f:n3~f@3 + d:n3@3 e:n3~e@3";
+  assertEquals(join(WIPED, crowded, { silent: { c: 1_000, e: 1_000, f: 1_000 } }), "a b d:n3@3");
+  const { membership } = viewOf(crowded, {}).status;
+  assertEquals(plan.identitiesOf(membership, "n3").sort(), [..."cdef"]);
+});
+
+Deno.test("nothing is begun while a joint configuration is in force", () => {
+  assertEquals(join(WIPED, FULL, { silent, outgoing: ["a"] }), "wait");
+});
+
+Deno.test("a voter at its known address needs nothing, one that moved is entered again", () => {
+  assertEquals(join("c:n3@3", FULL), "voter");
+  assertEquals(join("c:n3@33", FULL), "a b c:n3@33");
+});
+
+Deno.test("an invited name is taken in as a learner, then as one voter more", () => {
+  const invited = { name: "e", address: "e", replaced: [] };
+  assertEquals(join("e", "a b c", { invited }), "a b c + e");
+  assertEquals(join("e", "a b c + e", { behind: "e" }), "wait");
+  assertEquals(join("e", "a b c + e"), "a b c e", "a later leader needs no invitation");
+  assertMatch(
+    join("e:e@5", "a b c", { invited }),
+    /^invalid_membership: /,
+    "it is for one address",
+  );
+});
+
+/** `agoMs`: since the roll call. */
+function removal(name: string, members: string, setting: Setting = {}, agoMs = 10): string {
+  const command = { action: "remove", name, address: null, replaces: null } as const;
+  return textOf(plan.planCommand(command, viewOf(members, setting), NOW_MS - agoMs));
+}
+
+Deno.test("a member is removed when a majority of those that stay has answered", () => {
+  assertEquals(removal("c", "a b c"), "a b");
+  assertEquals(removal("c", "a b c", { silent: { b: 20 } }, Infinity), "roll_call");
+  assertEquals(removal("c", "a b c", { silent: { b: 20 } }), "wait");
+  assertMatch(removal("c", "a b c", { silent: { b: 9_000 } }, 1_500), /^invalid_membership: /);
+  assertEquals(removal("b", "a b c", { silent: { b: 20 } }), "a c");
+});
+
+Deno.test("a name is removed with all its identities", () => {
+  assertEquals(removal("n3", LEARNING), "a b");
+});
+
+Deno.test("a stranger and the last voter are not removed, and no member is during a change", () => {
+  assertMatch(removal("z", "a b c"), /no member has that name/);
+  assertMatch(removal("a", "a"), /it is the last voter/);
+  assertEquals(removal("c", "a b c", { outgoing: ["a"] }), "wait");
+  assertEquals(removal("c", "a b c", { membershipIndex: 101 }), "wait");
+});
+
+Deno.test("of equal servers one without a vote is entered at its new address, and gets no vote by that", () => {
+  assertEquals(join("c:n3@3", "a + c:n3@3", { growth }), "learner");
+  assertEquals(plan.planJoin(memberOf("c:c@9"), viewOf("a + c", { growth })), {
+    ...{ kind: "change", node: "c", why: "address changed" },
+    target: {
+      ...{ voters: ["a"], learners: ["c"] },
+      nodes: { a: { name: "a", address: "a" }, c: { name: "c", address: "9" } },
+    },
+  });
+});
+
+Deno.test("of equal servers one that takes the name of a member without a vote gets none", () => {
+  assertEquals(join(WIPED, "a + c:n3~c@3 d:n3@3", { silent, growth }), "a + d:n3@3");
+});
+
+function votes(members: string, setting: Setting = {}): string | null {
+  const step = plan.planVoters(viewOf(members, { ...setting, growth }));
+  return step && textOf(step);
+}
+
+Deno.test("one voter becomes three at once, and never two", () => {
+  assertEquals(votes("a"), null);
+  assertEquals(votes("a + b"), null, "the second has a copy");
+  assertEquals(votes("a + b c", { silent: { b: 600 } }), null, "the second has vanished");
+  assertEquals(votes("a + b c"), "a b c");
+  assertEquals(votes("a + b c d", { behind: "b" }), "a c d + b");
+  assertEquals([1, 2, 3, 5].map(plan.votersAmong), [1, 1, 3, 3]);
+});
+
+Deno.test("of two that are left one votes, unless there is a third", () => {
+  assertEquals(votes("a b"), "a + b");
+  assertEquals(votes("a b + c"), "a b c");
+});
+
+Deno.test("a copy takes the place of a voter that is gone for good, never that of the leader", () => {
+  assertEquals(votes("a b c + d"), null, "the leader has not heard itself for long");
+  assertEquals(votes("a b c + d", { silent: { b: 999 } }), null);
+  assertEquals(votes("a b c + d", { silent: { b: 1_000 } }), "a c d + b");
+  assertEquals(votes("a b c + d", { silent: { b: 1_000 }, behind: "d" }), null);
+});
