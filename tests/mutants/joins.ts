@@ -50,8 +50,8 @@ export const joinMutants: readonly Mutant[] = [
   {
     name: "moved-member-not-dialled",
     file: "lib/consensus/net/peers.ts",
-    find: "this.announced.set(peer, address);",
-    put: "if (this.links.has(peer)) return;",
+    find: "this.announced = address;",
+    put: "if (this.addresses.length > 0) return;",
     breaks: "Two living members of three elect no leader because one of them has moved.",
     killers: ["tests/consensus/node/node_test.ts"],
     filter: "at another address",
@@ -59,8 +59,8 @@ export const joinMutants: readonly Mutant[] = [
   {
     name: "unnamed-leader-not-dialled",
     file: "lib/consensus/net/peers.ts",
-    find: "    this.dial(peer, address, []);\n",
-    put: "",
+    find: "this.announced = address;",
+    put: "if (this.addresses.length === 0) return;",
     breaks: "A replica that lags never answers a leader that its log does not name yet.",
     killers: ["tests/consensus/net/peers_test.ts"],
   },

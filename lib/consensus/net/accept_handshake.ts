@@ -15,6 +15,7 @@ import {
   type ConnectionRole,
   type HandshakePolicy,
   isIdentityOrNull,
+  levelIn,
   MAGIC,
   nonceOf,
   PROTOCOL_VERSION,
@@ -27,7 +28,6 @@ import {
   wrongReplica,
 } from "./handshake.ts";
 import { type Admission, hmac } from "./keys.ts";
-import { levelIn } from "./level_mark.ts";
 import { equalInConstantTime, inventedChallenge, isClientProof, serverSignature } from "./scram.ts";
 
 /** Signs the answer to a side that has proved itself. */

@@ -9,7 +9,6 @@ import { pack, type Packable } from "../../base/msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import * as handshake from "./handshake.ts";
 import { hmac } from "./keys.ts";
-import { levelIn } from "./level_mark.ts";
 import { LEAST_ITERATIONS } from "./credentials.ts";
 import { equalInConstantTime, MOST_ITERATIONS } from "./scram.ts";
 
@@ -66,7 +65,7 @@ export class DialHandshake {
     const [, , error, nonce, salt, iterations] = handshake.readFirstFrame(payload, 6);
     if (error !== null) return this.refusedUnproven(error);
     if (typeof nonce !== "string") throw handshake.badHandshake("a field is wrong");
-    this.level = levelIn(nonce);
+    this.level = handshake.levelIn(nonce);
     this.said.push(payload.slice());
     this.proved = true;
     return { proof: this.prove(salt, iterations) };

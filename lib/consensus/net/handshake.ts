@@ -11,13 +11,12 @@
 
 import { TrilogError, type WireError } from "../../base/errors.ts";
 import { randomIdentity } from "../../base/system_random.ts";
-import { HIGHEST_LEVEL, type Levelled } from "../../base/levels.ts";
+import { FIRST_LEVEL, HIGHEST_LEVEL, type Levelled } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import type { Principal } from "./credentials.ts";
 import { type Credential, tokenCredential } from "./keys.ts";
-import { withLevel } from "./level_mark.ts";
 
 export const MAGIC = "trilog";
 /** Raised whenever frames change so that an older process would misread them. */
@@ -154,9 +153,18 @@ export function readFields(payload: Uint8Array): readonly Packable[] {
 
 const HANDSHAKE_VALUES = 64;
 
-/** The nonce of either side: `policy`'s, and the level that it takes part in. */
+/**
+ * Each side says which level it knows at the end of its nonce, the one free text of the handshake:
+ * builds that know no other level than the first take any, and have no mark. What both sides said is
+ * signed.
+ */
 export function nonceOf({ newNonce, level = HIGHEST_LEVEL }: HandshakePolicy): string {
-  return withLevel(newNonce(), level);
+  return level === FIRST_LEVEL ? newNonce() : `${newNonce()}.level${level}`;
+}
+
+/** The highest level that the sender of a nonce takes part in. */
+export function levelIn(nonce: string): number {
+  return Number(/\.level([1-9][0-9]{0,5})$/.exec(nonce)?.[1] ?? FIRST_LEVEL);
 }
 
 /** An identity as it came, not yet checked, and the level that its nonce names. */

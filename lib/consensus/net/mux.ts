@@ -12,14 +12,14 @@ import type { Logger } from "../../base/logger.ts";
 import { type Packable, unpack } from "../../base/msgpack.ts";
 import { PacedLog } from "../../base/paced_log.ts";
 import type { ReplicaId } from "../raft/types.ts";
+import { AcceptHandshake } from "./accept_handshake.ts";
 import { asFrame, asText, Channel, checkFrame, farewellFrame, malformedFrame } from "./channels.ts";
 import { type Client, Clients } from "./clients.ts";
 import { Connection, type FrameSink } from "./connection.ts";
 import type { NetCounters } from "./counters.ts";
 import { ProvenLogin } from "./credentials.ts";
-import type { RemoteIdentity } from "./handshake.ts";
+import type { HandshakePolicy, RemoteIdentity } from "./handshake.ts";
 import { type Admission, clientTokenOf } from "./keys.ts";
-import { Handshaking, type InboundPeers, type Resident } from "./handshaking.ts";
 import { networkAt } from "./login_attempts.ts";
 import {
   ForeignConnection,
@@ -27,9 +27,16 @@ import {
   isTls,
   type OtherProtocol,
 } from "./other_protocols.ts";
+import type { TcpPeers } from "./peers.ts";
 import { type RpcServer, RpcSession } from "./rpc.ts";
 import type { Listener, Socket, Sockets } from "./socket.ts";
 import { isReset, tcpSockets } from "./tcp.ts";
+
+/** An identity behind the port, which peers name when they dial. */
+export interface Resident {
+  readonly policy: HandshakePolicy;
+  readonly peers: TcpPeers;
+}
 
 export interface MuxOptions extends Resident {
   /** What it requires of clients and peers that connect. */
@@ -113,10 +120,6 @@ export class Mux {
     this.guests.delete(guest);
   }
 
-  get residents(): readonly Resident[] {
-    return [this.options, ...this.guests];
-  }
-
   /** Binds `host:port` and serves; returns the address really bound. Throws if it is taken. */
   listen(address: string): string {
     const { sockets = tcpSockets } = this.options;
@@ -156,7 +159,8 @@ export class Mux {
   private async acceptLoop(listener: Listener): Promise<void> {
     while (!this.closing) {
       try {
-        if (this.takeIn(await listener.accept()) === "full") await this.closings();
+        // Sockets that were closed keep their descriptors until reads that wait on them have ended.
+        if (this.takeIn(await listener.accept()) === "full") await sleep(this.options.clock, 0);
       } catch (thrown) {
         if (this.closing) return;
         if (isReset(thrown)) continue;
@@ -167,14 +171,9 @@ export class Mux {
     }
   }
 
-  /** Sockets that were closed keep their descriptors until reads that wait on them have ended. */
-  private async closings(): Promise<void> {
-    await sleep(this.options.clock, 0);
-  }
-
   /** When there is no room, the connection that is needed least makes some. */
   private takeIn(socket: Socket): "full" | "taken" {
-    const { clock, counters } = this.options;
+    const { counters } = this.options;
     this.clients.now += 1;
     const open = this.unadmitted.size + this.admitted.size + this.foreign.size +
       this.lingering.size;
@@ -185,28 +184,59 @@ export class Mux {
       socket.close();
       return "full";
     }
-    const handshaking = new Handshaking(this, socket.remote);
+    counters.connections += 1;
+    this.shakeHands(socket);
+    return isFull ? "full" : "taken";
+  }
+
+  /** Reads a new connection until it is admitted, is another protocol's, or takes too long. */
+  private shakeHands(socket: Socket): void {
+    const { clock, counters, admission } = this.options;
+    const residents = [this.options, ...this.guests];
+    const [policy, ...others] = residents.map((resident) => resident.policy);
+    const handshake = new AcceptHandshake(policy, admission, socket.remote, others);
+    const late = () =>
+      connection.close(
+        new TrilogError("bad_handshake", "Cannot admit connection: it took too long"),
+      );
+    let timer = clock.after(limits.strangerMs, late);
+    const sink: FrameSink = {
+      frame: async (payload) => {
+        const step = await handshake.take(payload);
+        if (connection.closeReason !== null) return;
+        if ("challenge" in step) return void connection.send(step.challenge);
+        const addressed = residents.filter(({ policy }) => handshake.addressed.includes(policy));
+        this.admit(connection, step.identity, addressed);
+        timer.cancel();
+        connection.send(handshake.answer(null));
+      },
+      farewell: (reason) => handshake.answer(reason),
+      closed: (reason) => {
+        timer.cancel();
+        this.unadmittedEnded(connection, reason);
+      },
+    };
     const connection: Connection = new Connection({
-      socket,
-      clock,
-      counters,
-      sink: handshaking,
+      ...{ socket, clock, counters, sink },
       grown: (bytes) => this.clients.grown(bytes),
       largestChunkBytes: () =>
         this.admitted.get(connection)?.role === "peer" ? Infinity : this.clients.chunkBytes,
-      takeOver: (socket, firstBytes) => this.takeOver(connection, handshaking, socket, firstBytes),
-      recognised: () => handshaking.allow(limits.handshakeMs),
+      takeOver: (socket, firstBytes) => {
+        timer.cancel();
+        return this.takeOver(connection, socket, firstBytes);
+      },
+      recognised: () => {
+        timer.cancel();
+        timer = clock.after(limits.handshakeMs, late);
+      },
     });
     this.unadmitted.add(connection);
-    counters.connections += 1;
-    handshaking.start(connection);
-    return isFull ? "full" : "taken";
+    connection.start();
   }
 
   /** Hands a socket to the handler of its protocol; false where there is none. */
   private takeOver(
     connection: Connection,
-    handshaking: Handshaking,
     socket: Socket,
     firstBytes: Uint8Array,
   ): boolean {
@@ -215,7 +245,6 @@ export class Mux {
       if (isTls(firstBytes)) this.notices.write("refused TLS: there is no --tls-cert", () => ({}));
       return false;
     }
-    handshaking.stop();
     this.unadmitted.delete(connection);
     const foreign = new ForeignConnection(socket, firstBytes, this.foreignContext);
     this.unadmitted.add(foreign);
@@ -242,7 +271,7 @@ export class Mux {
   }
 
   /** The handshake was right: what follows is routed. Throws `overloaded`. */
-  admit(
+  private admit(
     connection: Connection,
     identity: RemoteIdentity,
     addressed: readonly Resident[],
@@ -255,7 +284,7 @@ export class Mux {
     const bytesIn = isPeer ? limits.peerFrameBytes : limits.clientFrameBytes;
     connection.admit(bytesIn, limits.peerFrameBytes, router);
     if (!isPeer) return;
-    for (const { peers } of addressed) peers?.opened(identity.replicaId!);
+    for (const { peers } of addressed) peers.countInbound(identity.replicaId!, 1);
     this.dropEarlierStarts(identity);
   }
 
@@ -270,7 +299,7 @@ export class Mux {
     }
   }
 
-  unadmittedEnded(connection: Connection, reason: TrilogError): void {
+  private unadmittedEnded(connection: Connection, reason: TrilogError): void {
     const { counters, logger } = this.options;
     this.unadmitted.delete(connection);
     this.linger(connection);
@@ -389,7 +418,9 @@ class Router implements FrameSink, Client {
     this.session.closed(reason);
     this.mux.clients.delete(this);
     const { role, replicaId } = this.identity;
-    if (role === "peer") { for (const { peers } of this.addressed) peers?.closed(replicaId!); }
+    if (role === "peer") {
+      for (const { peers } of this.addressed) peers.countInbound(replicaId!, -1);
+    }
     this.mux.admittedEnded(this.connection, this.identity, reason);
   }
 
@@ -418,12 +449,12 @@ class Router implements FrameSink, Client {
     // A process calls itself now and then; its replicas have nothing to say to each other.
     const right = role === "peer" && from === replicaId && from !== local.replicaId &&
       clusterId !== null && clusterId === local.clusterId;
-    if (right && peers !== null) this.deliver(peers, replicaId!, asText(group), body);
+    if (right) this.deliver(peers, replicaId!, asText(group), body);
     else counters.misaddressed += 1;
   }
 
   /** A body that its taker stumbles over costs the connection, and never goes unnoticed. */
-  private deliver(peers: InboundPeers, from: ReplicaId, group: string, body: Packable): void {
+  private deliver(peers: TcpPeers, from: ReplicaId, group: string, body: Packable): void {
     try {
       peers.frame(from, group, body);
     } catch (thrown) {

@@ -7,27 +7,16 @@
  * a failed dial, calls fail until a pause is over (20 ms, doubling to 1 s, half of it random).
  */
 
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Timer } from "../../base/clock.ts";
 import { errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { stateOf } from "../../base/failures.ts";
-import { limits } from "../../base/limits.ts";
-import { type Packable, unpack } from "../../base/msgpack.ts";
-import type { Random } from "../../base/prng.ts";
-import { Backoff } from "../../base/backoff.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
-import {
-  asCount,
-  asFrame,
-  Channel,
-  checkFrame,
-  farewellFrame,
-  malformedFrame,
-} from "./channels.ts";
-import type { Connection, FrameSink } from "./connection.ts";
-import type { NetCounters } from "./counters.ts";
-import { dial, type DialResult, REDIAL_PAUSES } from "./dial.ts";
-import { type HandshakePolicy, readWireError } from "./handshake.ts";
-import type { Sockets } from "./socket.ts";
+import { limits } from "../../base/limits.ts";
+import type { Packable } from "../../base/msgpack.ts";
+import { asCount, Channel, checkFrame, malformedFrame } from "./channels.ts";
+import type { Connection } from "./connection.ts";
+import { readWireError, type RemoteIdentity } from "./handshake.ts";
+import { Link, type LinkOptions } from "./link.ts";
 
 export interface CallOptions {
   /** Milliseconds after which the caller gives up; a whole number above 0. */
@@ -49,15 +38,6 @@ export interface Caller {
   ): Promise<Packable>;
 }
 
-export interface RpcClientOptions {
-  readonly policy: HandshakePolicy;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly counters: NetCounters;
-  /** The machine's network by default. */
-  readonly sockets?: Sockets | undefined;
-}
-
 /**
  * A call that waited this long in vain, while the connection brought nothing else either, ends the
  * connection: after a cut of the network a fresh one is there sooner than TCP's next attempt.
@@ -70,7 +50,7 @@ export class RpcClient implements Caller {
   private readonly lines = new Map<string, Line>();
   private closed = false;
 
-  constructor(private readonly options: RpcClientOptions) {}
+  constructor(private readonly options: LinkOptions) {}
 
   call(
     address: string,
@@ -85,12 +65,6 @@ export class RpcClient implements Caller {
       this.lines.set(address, line);
     }
     return line.call(method, params, options);
-  }
-
-  /** Closes the connection to an address that is no longer of interest. */
-  forget(address: string): void {
-    this.lines.get(address)?.close(unavailable(address, "its connection was given up"));
-    this.lines.delete(address);
   }
 
   /** Ends all calls and connections, so that the process may exit. */
@@ -119,18 +93,13 @@ interface Pending {
 }
 
 /** All calls to one address, and the connection to it while there is one. */
-class Line implements FrameSink {
+class Line extends Link {
   private readonly pending = new Map<number, Pending>();
-  private readonly backoff: Backoff;
-  private connection: Connection | null = null;
   /** The level of the server that is connected. */
   private level = FIRST_LEVEL;
-  private dialling = false;
-  /** Why it was closed. */
-  private stopped: TrilogError | null = null;
   private lastId = 0;
-  private lastFailure: TrilogError | null = null;
-  private retryAt = -Infinity;
+  /** After the last dial that failed. */
+  private pause: { readonly untilMs: number; readonly error: TrilogError } | null = null;
   /** When the connection last brought a frame, in monotonic milliseconds. */
   private heardAt = 0;
   private sweepTimer: Timer | null = null;
@@ -138,16 +107,15 @@ class Line implements FrameSink {
   /** The sweep came late, and is made a moment later. */
   private postponed = false;
 
-  constructor(private readonly address: string, private readonly options: RpcClientOptions) {
-    this.backoff = new Backoff(options.random, REDIAL_PAUSES);
+  constructor(private readonly address: string, options: LinkOptions) {
+    super(options, null, limits.handshakeMs);
   }
 
   call(method: string, params: Packable, options: CallOptions): Promise<Packable> {
     const { signal } = options;
     if (signal?.aborted) return Promise.reject(this.cancelled(method));
     const now = this.options.clock.monotonicMs();
-    const pausing = this.connection === null && !this.dialling && now < this.retryAt;
-    if (pausing && this.lastFailure !== null) return Promise.reject(this.lastFailure);
+    if (this.pause !== null && now < this.pause.untilMs) return Promise.reject(this.pause.error);
     return new Promise((resolve, reject) => {
       const id = ++this.lastId;
       const cancel = () => this.giveUp(id, this.cancelled(method));
@@ -168,19 +136,30 @@ class Line implements FrameSink {
       });
       this.sweepBy(deadlineAt);
       if (this.connection !== null) this.transmit(this.connection, this.pending.get(id)!);
-      else this.connect();
+      else if (this.isDown) this.dial(this.address);
     });
   }
 
   close(reason: TrilogError): void {
-    this.stopped = reason;
     this.sweepTimer?.cancel();
-    if (this.connection === null) this.failAll(reason);
-    else this.connection.close(reason);
+    if (this.connection !== null) return this.connection.close(reason);
+    this.hangUp(reason);
+    this.failAll(reason);
   }
 
-  frame(payload: Uint8Array): void {
-    const frame = asFrame(unpack(payload));
+  protected opened(connection: Connection, identity: RemoteIdentity): void {
+    this.pauses.reset();
+    this.level = levelOf(identity);
+    connection.unref();
+    for (const call of [...this.pending.values()]) this.transmit(connection, call);
+  }
+
+  protected failed(error: TrilogError): void {
+    this.pause = { untilMs: this.options.clock.monotonicMs() + this.pauses.next(), error };
+    this.failAll(error);
+  }
+
+  protected take(frame: readonly Packable[]): void {
     this.heardAt = this.options.clock.monotonicMs();
     if (frame[0] === Channel.farewell) throw errorFromWire(readWireError(checkFrame(frame, 2)[1]));
     if (frame[0] !== Channel.response) throw malformedFrame("it is not an answer");
@@ -191,62 +170,24 @@ class Line implements FrameSink {
     else call.reject(errorFromWire(readWireError(frame[2])));
   }
 
-  farewell(reason: TrilogError): Packable {
-    return farewellFrame(reason);
-  }
-
-  closed(reason: TrilogError): void {
+  protected lost(reason: TrilogError, connection: Connection): void {
     const text = `Cannot reach ${this.address}: ${stateOf(reason)}`;
-    this.failAll(new TrilogError("unavailable", text, { cause: reason }));
+    const error = new TrilogError("unavailable", text, { cause: reason });
+    this.failAll(error, connection.handedOverPosition);
   }
 
-  /** Calls that had not left fail with `reason`; the outcome of the others is unknown. */
-  private failAll(reason: TrilogError): void {
-    const left = this.connection?.handedOverPosition ?? 0;
-    this.connection = null;
+  /** Calls fail with `reason`; the outcome of those that begin before position `left` is unknown. */
+  private failAll(reason: TrilogError, left = 0): void {
     for (const call of [...this.pending.values()]) {
-      this.settle(call.id);
-      call.reject(call.position >= 0 && call.position < left ? this.lost(call, reason) : reason);
+      const hasLeft = call.position >= 0 && call.position < left;
+      this.refuse(call, hasLeft ? this.unknown(call, reason) : reason);
     }
   }
 
-  private lost(call: Pending, reason: TrilogError): TrilogError {
+  private unknown(call: Pending, reason: TrilogError): TrilogError {
     const text =
       `Cannot determine the outcome of ${call.method} at ${this.address}: ${reason.message}`;
     return new TrilogError("connection_closed", text, { cause: reason });
-  }
-
-  private connect(): void {
-    if (this.dialling) return;
-    this.dialling = true;
-    const { policy, clock, counters, sockets } = this.options;
-    void dial({
-      address: this.address,
-      to: null,
-      timeoutMs: limits.handshakeMs,
-      policy,
-      clock,
-      counters,
-      sockets,
-      sink: () => this,
-    }).then((result) => this.dialled(result));
-  }
-
-  private dialled(result: DialResult): void {
-    this.dialling = false;
-    if (!result.ok) {
-      this.retryAt = this.options.clock.monotonicMs() + this.backoff.next();
-      this.lastFailure = result.error;
-      return this.failAll(result.error);
-    }
-    const { connection } = result;
-    if (connection.closeReason !== null) return this.closed(connection.closeReason);
-    if (this.stopped !== null) return connection.close(this.stopped);
-    this.backoff.reset();
-    this.connection = connection;
-    this.level = levelOf(result.identity);
-    connection.unref();
-    for (const call of [...this.pending.values()]) this.transmit(connection, call);
   }
 
   private transmit(connection: Connection, call: Pending): void {

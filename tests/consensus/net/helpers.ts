@@ -115,6 +115,16 @@ export interface NodeOptions {
   readonly level?: number;
 }
 
+/** What a peer says and proves. */
+function peerPolicy(local: () => Partial<LocalIdentity>, token: string): HandshakePolicy {
+  return {
+    local: () => ({ clusterId: "c1", replicaId: "r2", name: "raw", startCounter: 1, ...local() }),
+    credential: { kind: "peer", key: clusterKeys(token).peer },
+    newNonce: randomIdentity,
+    admitPeer: () => null,
+  };
+}
+
 /** One process's worth of network: a mux, its methods, its peers, and what they received. */
 export class TestNode implements PeerHandler {
   readonly id: string;
@@ -127,8 +137,10 @@ export class TestNode implements PeerHandler {
   readonly address: string;
   readonly frames: { from: string; group: string; body: Packable }[] = [];
   readonly events: string[] = [];
-  readonly found: string[] = [];
+  /** Why dials of peers failed. */
+  readonly failures: string[] = [];
   readonly refusals: string[] = [];
+  private closed: Promise<void> | null = null;
 
   constructor(options: NodeOptions = {}) {
     this.id = options.replicaId ?? "r1";
@@ -137,15 +149,9 @@ export class TestNode implements PeerHandler {
     const startCounter = options.startCounter ?? 1;
     const { token = "", users = noUsers } = options;
     const keys = clusterKeys(token);
+    const own = { replicaId: this.id, name: `n-${this.id}`, startCounter };
     this.policy = {
-      local: () => ({
-        clusterId: this.clusterId,
-        replicaId: this.id,
-        name: `n-${this.id}`,
-        startCounter,
-      }),
-      credential: { kind: "peer", key: keys.peer },
-      newNonce: randomIdentity,
+      ...peerPolicy(() => ({ ...own, clusterId: this.clusterId }), token),
       ...(options.level === undefined ? {} : { level: options.level }),
       admitPeer: options.admitPeer ?? (() => null),
     };
@@ -157,10 +163,10 @@ export class TestNode implements PeerHandler {
       policy,
       clock,
       random: new Prng(7),
-      logger: silentLogger,
+      logger: { ...silentLogger, debug: (_, fields) => this.failures.push(`${fields?.reason}`) },
       counters,
+      sockets: options.sockets,
       onRefused: (error) => this.refusals.push(error.code),
-      onIdentity: (address, identity) => this.found.push(`${address} ${identity.replicaId}`),
     });
     this.peers.setHandler(this);
     this.mux = new Mux({
@@ -189,9 +195,9 @@ export class TestNode implements PeerHandler {
     this.events.push(`unreachable ${peer}`);
   }
 
-  async close(): Promise<void> {
+  close(graceMs = 0): Promise<void> {
     this.peers.close();
-    await this.mux.close();
+    return this.closed ??= this.mux.close(graceMs);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -234,17 +240,7 @@ export class RawSocket {
     token = "",
   ): Promise<RawSocket> {
     const socket = await RawSocket.connect(address);
-    const local = { clusterId: "c1", replicaId: "r2", name: "raw", startCounter: 1, ...identity };
-    const handshake = new DialHandshake(
-      {
-        local: () => local,
-        credential: { kind: "peer", key: clusterKeys(token).peer },
-        newNonce: randomIdentity,
-        admitPeer: () => null,
-      },
-      address,
-      null,
-    );
+    const handshake = new DialHandshake(peerPolicy(() => identity, token), address, null);
     await socket.write(encodeFrames(handshake.hello()));
     const step = await handshake.take(await socket.payload());
     if (!("proof" in step)) throw step.refusal;
@@ -262,18 +258,9 @@ export class RawSocket {
     token = "",
   ): Promise<RawSocket> {
     const socket = new RawSocket(await listener.accept());
-    const keys = clusterKeys(token);
-    const local = { clusterId: "c1", replicaId: "r2", name: "raw", startCounter: 1, ...identity };
-    const handshake = new AcceptHandshake(
-      {
-        local: () => local,
-        credential: { kind: "peer", key: keys.peer },
-        newNonce: randomIdentity,
-        admitPeer: () => null,
-      },
-      { keys, anonymous: true, users: noUsers, attempts: new LoginAttempts(systemClock) },
-      "",
-    );
+    const [keys, attempts] = [clusterKeys(token), new LoginAttempts(systemClock)];
+    const admission = { keys, anonymous: true, users: noUsers, attempts };
+    const handshake = new AcceptHandshake(peerPolicy(() => identity, token), admission, "");
     const step = await handshake.take(await socket.payload());
     if (!("challenge" in step)) throw new Error("admitted without a challenge");
     await socket.write(encodeFrames(step.challenge));
@@ -332,6 +319,16 @@ export class RawSocket {
   close(): void {
     this.socket.close();
   }
+
+  [Symbol.dispose](): void {
+    this.socket[Symbol.dispose]();
+  }
+}
+
+/** A port behind which the test itself answers, or does not. */
+export function rawListener(): Deno.TcpListener & { readonly address: string } {
+  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  return Object.assign(listener, { address: `127.0.0.1:${listener.addr.port}` });
 }
 
 /** The frames of a client that proves nothing and waits for nothing, with fields changed at will. */

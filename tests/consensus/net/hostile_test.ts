@@ -19,6 +19,7 @@ import {
   type HelloChanges,
   newClient,
   type NodeOptions,
+  rawListener,
   RawSocket,
   TestNode,
   until,
@@ -40,7 +41,7 @@ async function beside(
 
 /** Sends bytes on a connection of their own; the code in the last frame before it was closed. */
 async function answerTo(node: TestNode, bytes: Uint8Array): Promise<string | null> {
-  const socket = await RawSocket.connect(node.address);
+  using socket = await RawSocket.connect(node.address);
   await socket.write(bytes);
   const frames = await socket.framesUntilClosed();
   return codeIn(frames.at(-1));
@@ -221,8 +222,8 @@ Deno.test("a connection that never said what it speaks is closed without a word"
     assertEquals(await silent.bytesUntilClosed(), new Uint8Array(0), "for being silent");
     assertEquals(await begun.bytesUntilClosed(), new Uint8Array(0), "for being slow");
   }, { clock });
-  const node = new TestNode();
-  const silent = await RawSocket.connect(node.address);
+  await using node = new TestNode();
+  using silent = await RawSocket.connect(node.address);
   await until(() => node.counters.connections === 1, "it is accepted");
   await node.close();
   assertEquals(await silent.bytesUntilClosed(), new Uint8Array(0), "because the server stops");
@@ -235,9 +236,8 @@ Deno.test("a flood of silent connections makes room for others", async () => {
     );
     await until(() => node.counters.refused >= 41, "the oldest made room");
     assert(node.counters.connections <= 20);
-    const other = newClient();
+    using other = newClient();
     assertEquals(await other.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
-    other.close();
     for (const socket of flood) socket.close();
   }, { maxConnections: 20 });
 });
@@ -404,16 +404,12 @@ Deno.test("more calls at a time than one connection may run are refused, not que
 });
 
 Deno.test("a server that sends nonsense fails its callers and nothing else", async () => {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr as Deno.NetAddr;
-  const client = newClient();
-  const call = client.call(`127.0.0.1:${port}`, "echo", 1, { deadlineMs: 5_000 })
+  using listener = rawListener();
+  using client = newClient();
+  const call = client.call(listener.address, "echo", 1, { deadlineMs: 5_000 })
     .then(() => "answered", (error) => error.code);
-  const socket = await RawSocket.accept(listener);
+  using socket = await RawSocket.accept(listener);
   await socket.payload();
   await socket.write(rawFrame(new Uint8Array([0xdd, 255, 255, 255, 255])));
   assertEquals(await call, "connection_closed");
-  client.close();
-  socket.close();
-  listener.close();
 });

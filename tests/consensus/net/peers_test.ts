@@ -1,11 +1,8 @@
-import { assert, assertEquals } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { unpack } from "../../../lib/base/msgpack.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
-import { newCounters } from "../../../lib/consensus/net/counters.ts";
-import { dial } from "../../../lib/consensus/net/dial.ts";
-import { clientPolicy, judgeByRecord } from "../../../lib/consensus/net/handshake.ts";
+import { judgeByRecord } from "../../../lib/consensus/net/handshake.ts";
 import { PROBE_INTERVAL_MS } from "../../../lib/consensus/net/link_probe.ts";
 import type { Socket } from "../../../lib/consensus/net/socket.ts";
 import { tcpSockets } from "../../../lib/consensus/net/tcp.ts";
@@ -14,24 +11,26 @@ import {
   HeldClock,
   hello,
   newClient,
+  rawListener,
   RawSocket,
   ShiftedClock,
   TestNode,
   until,
 } from "./helpers.ts";
 
-async function pair(): Promise<{ left: TestNode; right: TestNode; clock: ShiftedClock }> {
-  const clock = new ShiftedClock();
-  const left = new TestNode({ replicaId: "r1", clock });
-  const right = new TestNode({ replicaId: "r2", clock });
+/** Two nodes that are connected to each other. */
+async function pair(clock = new ShiftedClock()) {
+  const [left, right] = ["r1", "r2"].map((replicaId) => new TestNode({ replicaId, clock }));
   left.peers.setAddress("r2", right.address);
   right.peers.setAddress("r1", left.address);
   await until(() => left.events.length > 0 && right.events.length > 0, "both are connected");
-  return { left, right, clock };
+  const close = async () => void await Promise.all([left.close(), right.close()]);
+  return { left, right, [Symbol.asyncDispose]: close };
 }
 
 Deno.test("frames of many groups reach the peer in order over one connection", async () => {
-  const { left, right } = await pair();
+  await using both = await pair();
+  const { left, right } = both;
   for (let i = 0; i < 1_000; i += 1) left.peers.send("r2", `g${i % 3}`, [i, new Uint8Array([i])]);
   await until(() => right.frames.length === 1_000, "all frames are there");
   assertEquals(right.frames[4], { from: "r1", group: "g1", body: [4, new Uint8Array([4])] });
@@ -40,21 +39,22 @@ Deno.test("frames of many groups reach the peer in order over one connection", a
     true,
   );
   assertEquals(left.counters.dropped, 0);
-  assertEquals(left.peers.connectedPeers(), ["r2"]);
-  await Promise.all([left.close(), right.close()]);
+  assertEquals(left.peers.isConnected("r2"), true);
 });
 
 Deno.test("all frames of one turn leave in one write", async () => {
-  const { left, right } = await pair();
+  await using both = await pair();
+  const { left, right } = both;
   const before = left.counters.writes;
   for (let i = 0; i < 100; i += 1) left.peers.send("r2", "g", i);
   await until(() => right.frames.length === 100, "all frames are there");
   assertEquals(left.counters.writes - before, 1);
-  await Promise.all([left.close(), right.close()]);
 });
 
 Deno.test("a process that ends is called unreachable, once, and connected when it is back", async () => {
-  const { left, right, clock } = await pair();
+  const clock = new ShiftedClock();
+  await using both = await pair(clock);
+  const { left, right } = both;
   clock.shiftMs = 3_600_000;
   assertEquals(left.peers.hasConnection("r2"), true);
   await right.close();
@@ -62,7 +62,7 @@ Deno.test("a process that ends is called unreachable, once, and connected when i
   assertEquals(left.peers.hasConnection("r2"), false);
   await new Promise((resolve) => setTimeout(resolve, 100));
   assertEquals(left.events, ["connected r2", "unreachable r2"]);
-  const again = new TestNode({ replicaId: "r2", listen: right.address });
+  await using again = new TestNode({ replicaId: "r2", listen: right.address });
   await until(() => left.events.length === 3, "it is connected again");
   assertEquals(left.events[2], "connected r2");
   left.peers.send("r2", "g", "hello");
@@ -70,22 +70,20 @@ Deno.test("a process that ends is called unreachable, once, and connected when i
   await again.close();
   await until(() => left.events.length === 4, "the hint is given again");
   assertEquals(left.events[3], "unreachable r2");
-  await left.close();
 });
 
 Deno.test("a peer that was never connected is not called unreachable", async () => {
-  const gone = new TestNode({ replicaId: "r2" });
+  await using gone = new TestNode({ replicaId: "r2" });
   await gone.close();
-  const left = new TestNode({ replicaId: "r1" });
+  await using left = new TestNode({ replicaId: "r1" });
   left.peers.setAddress("r2", gone.address);
   await new Promise((resolve) => setTimeout(resolve, 100));
   assertEquals(left.events, []);
-  await left.close();
 });
 
 Deno.test("a peer that no membership names is answered where it listens, while it is connected", async () => {
-  const left = new TestNode({ replicaId: "r1" });
-  const right = new TestNode({ replicaId: "r2" });
+  await using left = new TestNode({ replicaId: "r1" });
+  await using right = new TestNode({ replicaId: "r2" });
   right.peers.setAddress("r1", left.address);
   await until(() => right.events.length === 1, "the stranger has connected");
   left.peers.noteAddress("r2", right.address);
@@ -93,17 +91,17 @@ Deno.test("a peer that no membership names is answered where it listens, while i
   left.peers.send("r2", "g", "answer");
   await until(() => right.frames.length === 1, "it is answered");
   right.peers.forget("r1");
-  await until(() => left.peers.connectedPeers().length === 0, "it has gone, and is let go");
+  await until(() => !left.peers.isConnected("r2"), "it has gone, and is let go");
   assertEquals(left.peers.hasConnection("r2"), false);
   left.peers.send("r2", "g", "answer");
   assertEquals([left.counters.dropped, right.frames.length], [1, 1]);
-  await Promise.all([left.close(), right.close()]);
 });
 
 Deno.test("while a connection from the peer is open, a refused redial is no hint", async () => {
-  const { left, right } = await pair();
+  await using both = await pair();
+  const { left, right } = both;
   // The listener goes, but the process lives: its own connection to here stays.
-  const inbound = await RawSocket.asPeer(left.address, { replicaId: "r2" });
+  using inbound = await RawSocket.asPeer(left.address, { replicaId: "r2" });
   await until(() => left.mux.connections().length === 2, "the second connection is open");
   await right.close();
   await new Promise((resolve) => setTimeout(resolve, 100));
@@ -111,53 +109,55 @@ Deno.test("while a connection from the peer is open, a refused redial is no hint
   inbound.close();
   await until(() => left.events.length === 2, "the last connection is gone");
   assertEquals(left.events[1], "unreachable r2");
-  await left.close();
 });
 
-Deno.test("a dial that is not answered in time is given up, and holds no descriptor", async () => {
+Deno.test("a dial that is not answered in time is given up, holds no descriptor, and is no hint", async () => {
+  const clock = new HeldClock(2_000);
   let given: AbortSignal | undefined;
   const connect = (_address: string, signal?: AbortSignal) => {
-    given = signal;
+    given ??= signal;
     return new Promise<Socket>(() => {});
   };
-  const result = await dial({
-    address: "10.0.0.2:7000",
-    to: null,
-    timeoutMs: 5,
-    policy: clientPolicy("tester"),
-    clock: systemClock,
-    counters: newCounters(),
-    sockets: { ...tcpSockets, connect },
-    sink: () => assert(false, "there is no connection") as never,
-  });
-  assert(!result.ok && !result.refused);
-  assertEquals(given?.aborted, true);
+  await using left = new TestNode({ clock, sockets: { ...tcpSockets, connect } });
+  left.peers.setAddress("r2", "127.0.0.1:1");
+  // It was connected: a refusal would be a hint.
+  for (const change of [1, -1]) left.peers.countInbound("r2", change);
+  clock.runHeld();
+  assertEquals([given?.aborted, left.failures.length, left.events], [true, 1, []]);
+});
+
+Deno.test("a peer that is forgotten during its handshake is not connected afterwards", async () => {
+  await using left = new TestNode();
+  using listener = rawListener();
+  left.peers.setAddress("r2", listener.address);
+  using socket = await listener.accept();
+  await socket.read(new Uint8Array(4_096));
+  left.peers.forget("r2");
+  assertEquals(await socket.read(new Uint8Array(1)), null);
+  assertEquals([left.events, left.failures], [[], []]);
 });
 
 Deno.test("a peer that accepts a redial and says nothing is not called unreachable", async () => {
-  const left = new TestNode({ replicaId: "r1" });
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr as Deno.NetAddr;
-  left.peers.setAddress("r2", `127.0.0.1:${port}`);
-  const first = await RawSocket.accept(listener);
+  await using left = new TestNode({ replicaId: "r1" });
+  using listener = rawListener();
+  left.peers.setAddress("r2", listener.address);
+  using first = await RawSocket.accept(listener);
   await until(() => left.events.length === 1, "it is connected");
   first.close();
-  const second = await listener.accept();
+  using second = await listener.accept();
   await new Promise((resolve) => setTimeout(resolve, 50));
   assertEquals(left.events, ["connected r2"]);
   second.close();
   await until(() => left.events.length === 2, "closed at once, it is called unreachable");
   assertEquals(left.events[1], "unreachable r2");
-  await left.close();
-  listener.close();
 });
 
 Deno.test("another identity at a peer's address is reported and gets none of its frames", async () => {
-  const left = new TestNode({ replicaId: "r1" });
-  const wiped = new TestNode({ replicaId: "r9" });
+  await using left = new TestNode({ replicaId: "r1" });
+  await using wiped = new TestNode({ replicaId: "r9" });
   left.peers.setAddress("r2", wiped.address);
-  await until(() => left.found.length > 0, "the identity is reported");
-  assertEquals(left.found[0], `${wiped.address} r9`);
+  await until(() => left.failures.length > 0, "the identity is reported");
+  assertEquals(left.failures[0], "Cannot connect to replica r2: r9 answers at its address");
   left.peers.send("r2", "g", "for r2 only");
   assertEquals(left.counters.dropped, 1);
   assertEquals(left.events, []);
@@ -167,36 +167,35 @@ Deno.test("another identity at a peer's address is reported and gets none of its
   await until(() => left.events.includes("connected r9"), "the new identity is connected");
   left.peers.send("r9", "g", "for r9");
   await until(() => wiped.frames.length === 1, "the frame is there");
-  await Promise.all([left.close(), wiped.close()]);
 });
 
 Deno.test("a forgotten peer is neither dialled nor sent to", async () => {
-  const { left, right } = await pair();
+  await using both = await pair();
+  const { left, right } = both;
   left.peers.forget("r2");
   left.peers.send("r2", "g", 1);
   assertEquals([left.counters.dropped, left.peers.queuedBytes("r2")], [1, 0]);
   await until(() => right.mux.connections().length === 0, "its connection is closed");
-  await Promise.all([left.close(), right.close()]);
 });
 
 Deno.test("a new address replaces the old one", async () => {
-  const { left, right } = await pair();
-  const moved = new TestNode({ replicaId: "r2" });
+  await using both = await pair();
+  const { left, right } = both;
+  await using moved = new TestNode({ replicaId: "r2" });
   left.peers.setAddress("r2", moved.address);
   await until(() => moved.mux.connections().length === 1, "the new address is dialled");
   await until(() => left.events.length === 2, "it is connected there");
   left.peers.send("r2", "g", 1);
   await until(() => moved.frames.length === 1, "frames go there");
   assertEquals(right.frames, []);
-  await Promise.all([left.close(), right.close(), moved.close()]);
 });
 
 Deno.test("a peer that is not at its first address is found at another one", async () => {
-  const gone = new TestNode({ replicaId: "r2" });
+  await using gone = new TestNode({ replicaId: "r2" });
   await gone.close();
-  const wiped = new TestNode({ replicaId: "r9" });
-  const moved = new TestNode({ replicaId: "r2" });
-  const left = new TestNode({ replicaId: "r1" });
+  await using wiped = new TestNode({ replicaId: "r9" });
+  await using moved = new TestNode({ replicaId: "r2" });
+  await using left = new TestNode({ replicaId: "r1" });
   left.peers.setAddress("r2", gone.address, [wiped.address, moved.address]);
   await until(() => left.events.includes("connected r2"), "it is connected");
   left.peers.send("r2", "g", 1);
@@ -208,15 +207,14 @@ Deno.test("a peer that is not at its first address is found at another one", asy
   await moved.close();
   await until(() => left.events.length === 2, "its end is noticed");
   assertEquals(left.events, ["connected r2", "unreachable r2"]);
-  await Promise.all([left.close(), wiped.close()]);
 });
 
 Deno.test("a peer that does not read loses the newest frames, and no other peer is slowed", async () => {
-  const { left, right } = await pair();
-  const stuck = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = stuck.addr as Deno.NetAddr;
-  left.peers.setAddress("r3", `127.0.0.1:${port}`);
-  const socket = await RawSocket.accept(stuck, { replicaId: "r3" });
+  await using both = await pair();
+  const { left, right } = both;
+  using listener = rawListener();
+  left.peers.setAddress("r3", listener.address);
+  using _stuck = await RawSocket.accept(listener, { replicaId: "r3" });
   await until(() => left.events.includes("connected r3"), "the stuck peer is connected");
   const block = new Uint8Array(1024 * 1024);
   // On a busy machine the connection may be given up before the last block: the peer answers no ping.
@@ -232,14 +230,11 @@ Deno.test("a peer that does not read loses the newest frames, and no other peer 
   left.peers.send("r2", "g", "quick");
   await until(() => right.frames.length === 1, "the other peer is served");
   assertEquals(left.peers.queuedBytes("r2"), 0);
-  socket.close();
-  stuck.close();
-  await Promise.all([left.close(), right.close()]);
 });
 
 Deno.test("a blank node's frames count only after it joined, without a restart", async () => {
-  const left = new TestNode({ replicaId: "r1" });
-  const blank = new TestNode({ replicaId: "r2", clusterId: null });
+  await using left = new TestNode({ replicaId: "r1" });
+  await using blank = new TestNode({ replicaId: "r2", clusterId: null });
   blank.peers.setAddress("r1", left.address);
   left.peers.setAddress("r2", blank.address);
   await until(() => blank.events.length + left.events.length === 2, "both are connected");
@@ -254,45 +249,38 @@ Deno.test("a blank node's frames count only after it joined, without a restart",
   left.peers.send("r2", "g", "welcome");
   await until(() => blank.frames.length === 1, "it takes frames");
   assertEquals(blank.frames[0].body, "welcome");
-  await Promise.all([left.close(), blank.close()]);
 });
 
 Deno.test("a frame between replicas is taken only from the replica that the handshake has proved", async () => {
-  const node = new TestNode();
-  const client = await RawSocket.connect(node.address);
+  await using node = new TestNode();
+  using client = await RawSocket.connect(node.address);
   await client.write(encodeFrames(...hello(), [0, "g", "r2", "body"]));
   await until(() => node.counters.misaddressed === 1, "a client's frame is dropped");
-  const peer = await RawSocket.asPeer(node.address, { replicaId: "r2" });
+  using peer = await RawSocket.asPeer(node.address, { replicaId: "r2" });
   await peer.write(encodeFrames([0, "g", "r3", "body"], [0, "g", "r2", "body"]));
   await until(() => node.frames.length === 1, "the peer's frame is taken");
   assertEquals(node.frames, [{ from: "r2", group: "g", body: "body" }]);
   assertEquals(node.counters.misaddressed, 2, "not the one in another's name");
-  const double = await RawSocket.asPeer(node.address, { replicaId: "r1" });
+  using double = await RawSocket.asPeer(node.address, { replicaId: "r1" });
   await double.write(encodeFrames([0, "g", "r1", "body"]));
   await until(() => node.counters.misaddressed === 3, "nor one in the name of this replica");
-  client.close();
-  peer.close();
-  double.close();
-  await node.close();
 });
 
 Deno.test("the connections of a superseded identity can be ended", async () => {
-  const { left, right } = await pair();
+  await using both = await pair();
+  const { left } = both;
   left.mux.disconnect("r2", new TrilogError("superseded", "Cannot keep r2: it was replaced"));
   await until(() => left.mux.connections().length === 0, "its connection is ended");
-  const client = newClient();
+  using client = newClient();
   assertEquals(await client.call(left.address, "echo", 1, { deadlineMs: 5_000 }), 1);
-  client.close();
-  await Promise.all([left.close(), right.close()]);
 });
 
 Deno.test("a connection whose other end no longer answers is given up and dialled again", async () => {
   const clock = new HeldClock(PROBE_INTERVAL_MS);
-  const left = new TestNode({ replicaId: "r1", clock });
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr as Deno.NetAddr;
-  left.peers.setAddress("r2", `127.0.0.1:${port}`);
-  const first = await RawSocket.accept(listener);
+  await using left = new TestNode({ replicaId: "r1", clock });
+  using listener = rawListener();
+  left.peers.setAddress("r2", listener.address);
+  using first = await RawSocket.accept(listener);
   await until(() => left.events.length === 1, "it is connected");
   for (let probe = 0; probe < 6; probe += 1) {
     clock.runHeld();
@@ -301,21 +289,17 @@ Deno.test("a connection whose other end no longer answers is given up and dialle
     const answers = Math.min(probe + 1, 3);
     await until(() => left.counters.framesIn === 2 + answers, "the answer is there");
   }
-  assertEquals(left.peers.connectedPeers(), ["r2"]);
+  assertEquals(left.peers.isConnected("r2"), true);
   clock.runHeld();
-  assertEquals(left.peers.connectedPeers(), []);
-  const second = await listener.accept();
+  assertEquals(left.peers.isConnected("r2"), false);
+  using _redial = await listener.accept();
   assertEquals(left.events, ["connected r2"]);
-  first.close();
-  second.close();
-  await left.close();
-  listener.close();
 });
 
 Deno.test("pings between living nodes are answered", async () => {
   const clock = new HeldClock(PROBE_INTERVAL_MS);
-  const left = new TestNode({ replicaId: "r1", clock });
-  const right = new TestNode({ replicaId: "r2" });
+  await using left = new TestNode({ replicaId: "r1", clock });
+  await using right = new TestNode({ replicaId: "r2" });
   left.peers.setAddress("r2", right.address);
   await until(() => left.events.length === 1, "it is connected");
   for (let probe = 0; probe < 10; probe += 1) {
@@ -323,25 +307,24 @@ Deno.test("pings between living nodes are answered", async () => {
     clock.runHeld();
     await until(() => left.counters.framesIn === before + 1, "the answer is there");
   }
-  assertEquals(left.peers.connectedPeers(), ["r2"]);
-  await Promise.all([left.close(), right.close()]);
+  assertEquals(left.peers.isConnected("r2"), true);
 });
 
 Deno.test("a peer that pinged and fell silent no longer counts as connected", async () => {
   const clock = new HeldClock(10_000);
-  const left = new TestNode({ replicaId: "r1", clock });
-  const peer = await RawSocket.asPeer(left.address, { replicaId: "r2" });
+  await using left = new TestNode({ replicaId: "r1", clock });
+  using peer = await RawSocket.asPeer(left.address, { replicaId: "r2" });
   await peer.write(encodeFrames([5], [5]));
   await until(() => left.counters.framesOut === 4, "both pings are answered");
   assertEquals([clock.count, left.mux.connections().length], [1, 1]);
   clock.runHeld();
   assertEquals(left.mux.connections().length, 0);
   assertEquals(await peer.framesUntilClosed(), [[6], [6]]);
-  await left.close();
 });
 
 Deno.test("a body that the replicas stumble over ends its connection, and nothing else", async () => {
-  const { left, right } = await pair();
+  await using both = await pair();
+  const { left, right } = both;
   right.frame = () => {
     throw new TypeError("no such field");
   };
@@ -352,11 +335,10 @@ Deno.test("a body that the replicas stumble over ends its connection, and nothin
     left.peers.send("r2", "g", "fine");
     return right.frames.length > 0;
   }, "the next connection delivers");
-  await Promise.all([left.close(), right.close()]);
 });
 
 Deno.test("a peer's later start ends the connections of its earlier ones, and only those", async () => {
-  const node = new TestNode({ replicaId: "r1" });
+  await using node = new TestNode({ replicaId: "r1" });
   const open = (replicaId: string, startCounter: number) =>
     RawSocket.asPeer(node.address, { replicaId, startCounter });
   const first = [await open("r2", 4), await open("r2", 4), await open("r3", 4)];
@@ -366,22 +348,20 @@ Deno.test("a peer's later start ends the connections of its earlier ones, and on
   const left = node.mux.connections().map((peer) => `${peer.replicaId} ${peer.startCounter}`);
   assertEquals(left.sort(), ["r2 5", "r3 4"]);
   for (const socket of [...first, later]) socket.close();
-  await node.close();
 });
 
 Deno.test("a node gets the reason of a peer's refusal, and none from a peer that is gone", async () => {
   const record = { superseded: true, highestStartCounter: 1 };
-  const right = new TestNode({
+  await using right = new TestNode({
     replicaId: "r2",
     admitPeer: (peer) => judgeByRecord(peer, record),
   });
-  const gone = new TestNode({ replicaId: "r3" });
+  await using gone = new TestNode({ replicaId: "r3" });
   await gone.close();
-  const left = new TestNode({ replicaId: "r1" });
+  await using left = new TestNode({ replicaId: "r1" });
   left.peers.setAddress("r3", gone.address);
   left.peers.setAddress("r2", right.address);
   await until(() => left.refusals.length >= 2, "it is refused at each dial");
   assertEquals([...new Set(left.refusals)], ["superseded"]);
-  assertEquals([left.events, left.found], [[], []]);
-  await Promise.all([left.close(), right.close()]);
+  assertEquals(left.events, []);
 });

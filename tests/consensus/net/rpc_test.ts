@@ -7,7 +7,15 @@ import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
 import { tokenCredential, userCredential } from "../../../lib/consensus/net/keys.ts";
 import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { rejectsWith } from "../../refusals.ts";
-import { LOOPBACK, newClient, RawSocket, ShiftedClock, TestNode, until } from "./helpers.ts";
+import {
+  LOOPBACK,
+  newClient,
+  rawListener,
+  RawSocket,
+  ShiftedClock,
+  TestNode,
+  until,
+} from "./helpers.ts";
 
 const SOON = { deadlineMs: 5_000 };
 
@@ -174,7 +182,7 @@ Deno.test("a handler reads the time that is left and the caller's principal", as
 });
 
 Deno.test("a server that is not there makes a call unavailable, which is certain", async () => {
-  const node = new TestNode();
+  await using node = new TestNode();
   const { address } = node;
   await node.close();
   using client = newClient();
@@ -183,7 +191,7 @@ Deno.test("a server that is not there makes a call unavailable, which is certain
 });
 
 Deno.test("a call under way when its server dies has an unknown outcome", async () => {
-  const node = new TestNode();
+  await using node = new TestNode();
   using client = newClient();
   node.rpc.handle("hang", () => new Promise(() => {}));
   const call = client.call(node.address, "hang", null, SOON);
@@ -195,7 +203,7 @@ Deno.test("a call under way when its server dies has an unknown outcome", async 
 });
 
 Deno.test("calls reach a server that returned on the same address", async () => {
-  const first = new TestNode();
+  await using first = new TestNode();
   using client = newClient();
   assertEquals(await client.call(first.address, "echo", 1, SOON), 1);
   await first.close();
@@ -227,7 +235,7 @@ Deno.test("attack: an open connection outlives the user and the password", async
     find: (name: string) => known.get(name) ?? null,
   };
   await using node = new TestNode({ users });
-  const client = newClient({ policy: clientPolicy("tester", userCredential("ann", "old")) });
+  using client = newClient({ policy: clientPolicy("tester", userCredential("ann", "old")) });
   const call = () => client.call(node.address, "echo", 1, SOON);
   assertEquals(await call(), 1);
   known.set("ann", { ...known.get("ann")! });
@@ -298,18 +306,16 @@ Deno.test("an answer above the limit becomes an error, and the connection stays"
 });
 
 Deno.test("a closing server lets running calls end within its grace", async () => {
-  const node = new TestNode();
-  const client = newClient();
+  await using node = new TestNode();
+  using client = newClient();
   const gate = Promise.withResolvers<Packable>();
   node.rpc.handle("gate", () => gate.promise);
   const call = client.call(node.address, "gate", null, SOON);
   await until(() => node.rpc.running === 1, "the call runs");
-  const closed = node.mux.close(5_000);
+  const closed = node.close(5_000);
   gate.resolve("done");
   assertEquals(await call, "done");
   await closed;
-  client.close();
-  node.peers.close();
 });
 
 Deno.test("two listeners cannot have the same address", async () => {
@@ -324,15 +330,14 @@ Deno.test("two listeners cannot have the same address", async () => {
 
 Deno.test("a connection that fell silent is given up when a call waited in vain", async () => {
   const clock = new ShiftedClock();
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr as Deno.NetAddr;
-  const client = newClient({ clock });
-  const call = () => codeOf(client.call(`127.0.0.1:${port}`, "echo", 1, { deadlineMs: 50 }));
+  using listener = rawListener();
+  using client = newClient({ clock });
+  const call = () => codeOf(client.call(listener.address, "echo", 1, { deadlineMs: 50 }));
   // The handshake may take longer than these calls wait.
   const opening = new AbortController();
   const options = { deadlineMs: 60_000, signal: opening.signal };
-  const opened = codeOf(client.call(`127.0.0.1:${port}`, "echo", 0, options));
-  const silent = await RawSocket.accept(listener);
+  const opened = codeOf(client.call(listener.address, "echo", 0, options));
+  using silent = await RawSocket.accept(listener);
   await silent.payload();
   opening.abort();
   await opened;
@@ -341,12 +346,8 @@ Deno.test("a connection that fell silent is given up when a call waited in vain"
   clock.shiftMs += 2_000;
   assertEquals(await second, "deadline_exceeded (unknown)");
   const third = call();
-  const fresh = await listener.accept();
+  using _fresh = await listener.accept();
   assertEquals(await third, "unavailable");
-  client.close();
-  silent.close();
-  fresh.close();
-  listener.close();
 });
 
 Deno.test("calls beyond what may be queued for a connection are refused", async () => {
@@ -369,7 +370,7 @@ Deno.test("a call that is still queued when its client closes may yet be done, a
   using client = newClient();
   await client.call(node.address, "echo", 1, SOON);
   const call = codeOf(client.call(node.address, "echo", 2, SOON));
-  client.forget(node.address);
+  client.close();
   assertEquals(await call, "connection_closed (unknown)");
   await until(
     () => node.counters.framesIn === 5,
