@@ -6,7 +6,7 @@
  * A full disk: entries are refused while `reserve` cannot be kept. Term and vote, the base and a
  * new segment of an installed snapshot may use its space: the file is given up for them.
  *
- * Crash windows of `trimPrefix`: the base record is synced before the first file goes. Files go
+ * Crash windows of a trim: the base record is synced before the first file goes. Files go
  * oldest first; an opening ignores and removes whatever lies below a gap, once it has seen that
  * the entries above reach down to the base. Of `adoptSnapshot`: where the tail is kept, term and
  * base go out in one write, and either counts alone; else a new segment that is marked as a fresh
@@ -18,7 +18,6 @@ import { TrilogError } from "../../base/errors.ts";
 import { type Logger, silentLogger } from "../../base/logger.ts";
 import type { Entry, HardState, Index, Membership, SnapshotMeta, Term } from "../raft/types.ts";
 import { type Disk, isDiskFull } from "./disk.ts";
-import { checkEntries, maySpendReserve } from "./entries.ts";
 import { GroupCommit } from "./group_commit.ts";
 import { indexName, joinPath, segmentName } from "./layout.ts";
 import { RECORD_HEADER_BYTES, RecordKind, RecordWriter } from "./record.ts";
@@ -344,12 +343,6 @@ class SegmentLog implements LogStore {
     return this.segments.reduce((sum, segment) => sum + segment.bytes, 0);
   }
 
-  trimPrefix(base: SnapshotMeta): void {
-    if (!this.noteBase(base)) return;
-    this.commit.orEnd(() => this.syncNow());
-    while (this.dropSegment());
-  }
-
   noteBase(base: SnapshotMeta): boolean {
     this.commit.check();
     assert(this.snapshotFiles.has(base.last), "a log is trimmed to a stored snapshot");
@@ -474,6 +467,22 @@ class SegmentLog implements LogStore {
       this.commit.poison(new TrilogError("disk_failed", "Cannot use log: it is closed"));
     }
   }
+}
+
+/** Entries follow each other, leave no gap after `last`, and replace nothing at or below `base`. */
+function checkEntries(entries: readonly Entry[], base: Index, last: Index): void {
+  if (entries.length === 0) return;
+  const { index } = entries[0];
+  assert(index <= last + 1, `entry ${index} leaves a gap after ${last}`);
+  assert(index > base, `entry ${index} lies below the snapshot at ${base}`);
+  for (let at = 1; at < entries.length; at += 1) {
+    assert(entries[at].index === index + at, "entries follow each other");
+  }
+}
+
+/** No-ops are what a new leader must commit before it serves: they come with its election. */
+function maySpendReserve(entries: readonly Entry[]): boolean {
+  return entries.every(({ data }) => data.length === 0);
 }
 
 /** When a segment ends for the sake of its age, so that entries can be dropped by theirs. */

@@ -1,7 +1,6 @@
 /**
  * What a replica asks of its storage: one ordered log of entries and hard states per group, and
- * its snapshots. `segment_log.ts` keeps them in files; the tests have a second store, in memory, and
- * one conformance suite for both.
+ * its snapshots. `segment_log.ts` keeps them in files.
  */
 
 import type {
@@ -135,15 +134,10 @@ export interface LogStore {
   /** Bytes of all segment files. */
   bytes(): number;
   /**
-   * Drops whole segments below `base.last.index` + 1. `base` must be the meta of a stored
-   * snapshot at or after every index that is dropped; it becomes `recovered.snapshot` at the
-   * next opening and is what followers are sent.
-   */
-  trimPrefix(base: SnapshotMeta): void;
-  /**
-   * The same in steps. Notes the new base behind all earlier writes; false: it is no newer than the
-   * present one. When a `sync` that was begun later has resolved, {@link dropSegment} drops what
-   * lies before it, one segment a call, and returns false when there is none.
+   * Notes a new base behind all earlier writes; false: it is no newer than the present one. `base`
+   * must be the meta of a stored snapshot; it becomes `recovered.snapshot` at the next opening and is
+   * what followers are sent. When a `sync` that was begun later has resolved, {@link dropSegment}
+   * drops the whole segments up to it, one a call, and returns false when there is none.
    */
   noteBase(base: SnapshotMeta): boolean;
   dropSegment(): boolean;

@@ -6,7 +6,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { DenoDisk, lockHolder, writeFully } from "../../../lib/consensus/storage/deno_disk.ts";
 import { rejectsWith, throwsWith } from "../../refusals.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
-import { allEntries, commands, directory, openLog, storeSnapshot } from "./fixtures.ts";
+import { allEntries, commands, directory, openLog, storeSnapshot, trim } from "./fixtures.ts";
 
 Deno.test("a file system that cannot sync directories is warned of once, and used", () => {
   const root = temporaryDirectory();
@@ -192,7 +192,7 @@ Deno.test({
       assertEquals(again.recovered.hardState, { term: 200, vote: "r3", commit: 1 });
       assertEquals(again.read(last, 1).map((entry) => entry.index), [last]);
       assertEquals(allEntries(again).length, last);
-      again.trimPrefix(storeSnapshot(again, last - 1, 1));
+      trim(again, storeSnapshot(again, last - 1, 1));
       again.append({ term: 201, vote: null, commit: 1 }, commands(last + 1, last + 1, 8));
       assertEquals(again.lastIndex(), last + 1);
       again.close();

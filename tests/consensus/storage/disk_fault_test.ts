@@ -14,6 +14,7 @@ import {
   membershipOf,
   openLog,
   storeSnapshot,
+  trim,
 } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 import { codeOf } from "../../refusals.ts";
@@ -103,7 +104,7 @@ Deno.test("trimming and adopting a snapshot work on a full disk, since they make
   const base = storeSnapshot(log, 15, 1);
   const other = storeSnapshot(log, 90, 3);
   fill(disk, 0);
-  log.trimPrefix(base);
+  trim(log, base);
   fill(disk, 0);
   log.adoptSnapshot(other, vote(5));
   const again = openLog(new JournalDisk(disk.image()));
@@ -274,7 +275,7 @@ Deno.test("a log is trimmed on a disk without a free byte and without its reserv
   fill(disk, 0);
   assertEquals(codeOf(() => log.append(null, [command(201, 1, 100)])), "disk_full");
   const before = disk.count;
-  log.trimPrefix(base);
+  trim(log, base);
   log.append(null, [command(201, 1, 100)]);
   log.syncNow();
   assert(log.firstIndex() > 100, `entries from ${log.firstIndex()} on are left`);

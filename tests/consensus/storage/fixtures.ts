@@ -1,7 +1,12 @@
 /** Entries, memberships and logs that the storage tests share. */
 
 import { encodeMembership } from "../../../lib/consensus/raft/membership.ts";
-import { type Entry, EntryKind, type Membership } from "../../../lib/consensus/raft/types.ts";
+import {
+  type Entry,
+  EntryKind,
+  type Membership,
+  type SnapshotMeta,
+} from "../../../lib/consensus/raft/types.ts";
 import type { Disk } from "../../../lib/consensus/storage/disk.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
@@ -72,6 +77,13 @@ export function storeSnapshot(
   writer.write(state);
   writer.commit();
   return meta;
+}
+
+/** Drops the segments up to a stored snapshot. */
+export function trim(log: LogStore, base: SnapshotMeta): void {
+  if (!log.noteBase(base)) return;
+  log.syncNow();
+  while (log.dropSegment());
 }
 
 /** Everything above the base that a log holds. */

@@ -13,7 +13,15 @@ import {
 } from "../../../lib/consensus/storage/inspect.ts";
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
 import { RecordKind } from "../../../lib/consensus/storage/record.ts";
-import { change, commands, identity, membershipOf, openLog, storeSnapshot } from "./fixtures.ts";
+import {
+  change,
+  commands,
+  identity,
+  membershipOf,
+  openLog,
+  storeSnapshot,
+  trim,
+} from "./fixtures.ts";
 import { type Image, JournalDisk } from "./journal_disk.ts";
 
 const hardState = { term: 2, vote: "r2", commit: 12 };
@@ -24,7 +32,7 @@ function twoGroups(): JournalDisk {
   const log = openLog(disk, { segmentBytes: 600, directory: groupDirectory(1) });
   for (let index = 1; index <= 11; index += 2) log.append(hardState, commands(index, index + 1, 1));
   log.append(null, [change(13, 2, membershipOf("r1", "r2"))]);
-  log.trimPrefix(storeSnapshot(log, 4, 1));
+  trim(log, storeSnapshot(log, 4, 1));
   log.close();
   const other = openLog(disk, { group: "../x", directory: groupDirectory(2) });
   other.append({ term: 1, vote: null, commit: 0 }, []);
@@ -136,7 +144,7 @@ Deno.test("a directory in use has no faults, whatever happens between two reads"
     running.append(hardState, commands(41, 44, 2));
     running.syncNow();
     running.mark();
-    running.trimPrefix(meta);
+    trim(running, meta);
     running.removeSnapshot(4);
   };
   let reads = 1;

@@ -10,6 +10,7 @@ import {
   membershipOf,
   openLog,
   storeSnapshot,
+  trim,
 } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 
@@ -66,7 +67,7 @@ Deno.test("a log that begins at a snapshot is copied with it, under the new memb
   for (let at = 1; at <= 60; at += 10) from.append(null, commands(at, at + 9, 3));
   const first = from.segmentStarts()[1].first;
   const state = new Uint8Array(2_000_000).map((_, at) => at % 251);
-  from.trimPrefix(storeSnapshot(from, first - 1, 3, state));
+  trim(from, storeSnapshot(from, first - 1, 3, state));
   from.close();
   const source = openLog(disk, { segmentBytes: 500 });
   const to = openCopy(disk);

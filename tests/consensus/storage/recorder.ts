@@ -11,7 +11,7 @@ import {
   type SnapshotMeta,
 } from "../../../lib/consensus/raft/types.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { allEntries, isPosition, membershipOf, storeSnapshot } from "./fixtures.ts";
+import { allEntries, isPosition, membershipOf, storeSnapshot, trim } from "./fixtures.ts";
 
 /** What a log holds, as far as Raft can see it. */
 export interface State {
@@ -79,7 +79,7 @@ export class Recorder {
   trim(base: SnapshotMeta): void {
     const entries = this.state.entries.filter((entry) => entry.index > base.last.index);
     this.pass({ ...this.state, base, entries });
-    this.log.trimPrefix(base);
+    trim(this.log, base);
     this.acknowledge();
   }
 

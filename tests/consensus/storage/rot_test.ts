@@ -6,7 +6,15 @@ import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
 import { inspectDirectory, verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
 import { FORMAT_VERSION, preamble } from "../../../lib/consensus/storage/file_format.ts";
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
-import { allEntries, command, commands, directory, openLog, storeSnapshot } from "./fixtures.ts";
+import {
+  allEntries,
+  command,
+  commands,
+  directory,
+  openLog,
+  storeSnapshot,
+  trim,
+} from "./fixtures.ts";
 import { type Image, JournalDisk } from "./journal_disk.ts";
 
 const SEGMENT_BYTES = 700;
@@ -22,7 +30,7 @@ function soundImage(): Image {
     log.append({ ...hardState, commit: index - 1 }, commands(index, index + 2, 1));
   }
   log.append(hardState, []);
-  log.trimPrefix(storeSnapshot(log, 10, 1, new Uint8Array(500).fill(5)));
+  trim(log, storeSnapshot(log, 10, 1, new Uint8Array(500).fill(5)));
   log.close();
   return disk.image();
 }

@@ -14,6 +14,7 @@ import {
   identity,
   openLog,
   storeSnapshot,
+  trim,
 } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 
@@ -44,7 +45,7 @@ Deno.test("the starts of segments follow rolls, replaced suffixes, trims and res
   log.close();
   const again = openLog(disk, { segmentBytes });
   assertEquals(startsOf(again), expected);
-  again.trimPrefix(storeSnapshot(again, starts[1] - 1, 1));
+  trim(again, storeSnapshot(again, starts[1] - 1, 1));
   assertEquals(startsOf(again), expected.slice(1));
   assertEquals(again.firstIndex(), starts[1]);
 });
