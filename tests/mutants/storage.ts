@@ -31,7 +31,7 @@ export const storageMutants: readonly Mutant[] = [
     name: "vote-not-in-the-log",
     file: "lib/consensus/storage/segment.ts",
     find: "writer.add(RecordKind.hardState, voted, state.commit, state.term, 0, vote);",
-    put: "writer.add(RecordKind.hardState, 0, state.commit, state.term, 0, NO_VOTE);",
+    put: "writer.add(RecordKind.hardState, 0, state.commit, state.term, 0, EMPTY_BYTES);",
     breaks: "A restart forgets the vote.",
     killers: [LOG, "tests/consensus/storage/conformance_test.ts"],
   },
@@ -244,11 +244,18 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "repair-without-an-index-file",
     file: "lib/consensus/storage/segment_repair.ts",
-    find:
-      "    replaceFile(disk, directory, indexName(number), encodeIndexFile(identity, segment, coarse));\n",
-    put: "    disk.remove(joinPath(directory, indexName(number)));\n",
+    find: "      writeIndex(this.rewrite(",
+    put: "      writeIndex(new Uint8Array(0));\n      writeIndex(this.rewrite(",
     breaks: "After a crash during the repair of a segment its log does not open any more.",
     killers: ["tests/consensus/storage/segment_repair_test.ts"],
     filter: "a crash anywhere in a repair",
+  },
+  {
+    name: "repair-drops-what-a-crash-brings-back",
+    file: "lib/consensus/storage/segment_log.ts",
+    find: "back to life.\n    this.syncNow();",
+    put: "back to life.",
+    breaks: "A repair leaves entries out whose successors are not durable: a crash loses both.",
+    killers: ["tests/consensus/storage/segment_repair_test.ts"],
   },
 ];

@@ -1,6 +1,6 @@
 /**
  * Entries of a replica's own log that can no longer be read are asked for from the other members
- * and written again in their places, while the replica goes on: it leads, commits and serves what
+ * and their segment is written again, while the replica goes on: it leads, commits and serves what
  * is whole. A follower that needs the damaged entries waits for them.
  *
  * Any member may answer. An entry of the same index and term is the same entry in every log (log
@@ -22,9 +22,9 @@
  * - the segment is walked up to the next live entry: nothing was changed
  * - `entriesWanted` to one member after the other: asked again after 500 ms, the next member first
  * - `entries`, index and term are compared: what does not fit counts as "has none"
- * - the index file forgets positions, records are written and synced: a half-written record is
- *   damage as before, and repaired again
- * - the log changed meanwhile: the segment is walked again; a removed one needs nothing
+ * - the entries wait in memory, then the segment is replaced: the damage is as before, or gone
+ * - no room for the new segment: they are asked for again, as from members that are silent
+ * - the log changed meanwhile: what was superseded or removed is not asked for any more
  * - every member has none of them: `corrupt`; the replica is quarantined and rebuilt
  * - the same, for a follower's uncommitted entries: asked again, since its leader has or replaces
  *   them
@@ -35,12 +35,11 @@
  * - the same, twice or more, and it has applied nothing meanwhile: it tries to hand over each time
  */
 
-import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Timer } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { quorumVote } from "../raft/quorum.ts";
-import { type Entry, EntryKind, type Index, type ReplicaId } from "../raft/types.ts";
+import type { Entry, Index, ReplicaId } from "../raft/types.ts";
 import { isDiskFull } from "../storage/disk.ts";
 import type { Damage, LogStore } from "../storage/store.ts";
 import type { Checkpoints } from "./checkpoints.ts";
@@ -149,8 +148,7 @@ export class Repair<Hosted extends Repaired> {
       } else if (!checkpoints.canDoWithout(end) && this.canBeRebuilt) throw this.error!;
       return;
     }
-    this.startRound();
-    this.goOn(this.store.mend(damage, this.emptied(fitting)));
+    this.mend(damage, fitting);
   }
 
   /** The last entry that may not be found behind the damage: the log is dropped by whole segments. */
@@ -167,18 +165,6 @@ export class Repair<Hosted extends Repaired> {
   private mayBeReplaced(index: Index): boolean {
     const { raft, diskFull } = this.replica;
     return diskFull || (raft.role !== "leader" && index > raft.commitIndex);
-  }
-
-  /** Commands that were emptied here return emptied: nothing more fits into their place. */
-  private emptied(entries: readonly Entry[]): readonly Entry[] {
-    const { replica: { machine }, store } = this;
-    const start = store.segmentStarts().findLast(({ first }) => first <= entries[0].index);
-    const before = start?.emptiedBefore ?? 0;
-    return entries.map((entry) => {
-      const { index, kind, data } = entry;
-      const isGone = index < before && kind === EntryKind.command && machine.isSuperfluous?.(data);
-      return isGone ? { ...entry, kind: EntryKind.emptied, data: EMPTY_BYTES } : entry;
-    });
   }
 
   /** Whether the group can go on without this replica, and so replace it. */
@@ -231,21 +217,22 @@ export class Repair<Hosted extends Repaired> {
   private goOn(damage: Damage | null): void {
     this.damage = damage;
     this.vainRounds = 0;
-    if (damage === null) return this.end();
-    if (damage.last < damage.first) this.mendWithoutEntries(damage);
+    if (damage === null) this.end();
     else this.ask(damage);
   }
 
-  /** Nothing of the log was there, only records that count no more. */
-  private mendWithoutEntries(damage: Damage): void {
-    let next: Damage | null;
+  /** Without room nothing changes, and the timer of the question runs on. */
+  private mend(damage: Damage, entries: readonly Entry[]): void {
+    let left: Damage | null;
     try {
-      next = this.store.mend(damage, []);
+      left = this.store.mend(damage, entries);
     } catch (thrown) {
       if (!isDiskFull(thrown)) throw thrown;
-      return this.after(ASK_EVERY_MS, () => this.mendWithoutEntries(damage));
+      if (this.vainRounds > 0) return;
+      return this.logger.warn("a repair waits for room on the disk", { reason: thrown.message });
     }
-    this.goOn(next);
+    this.startRound();
+    this.goOn(left);
   }
 
   private endVainRound(): void {
@@ -273,11 +260,13 @@ export class Repair<Hosted extends Repaired> {
     if (next === undefined) return;
     this.asked = next;
     this.inRound.add(next);
-    const range = rangeCodec.encode({ first: damage.first, last: damage.last });
-    this.context.sendFrame(next, this.replica.group, [FrameKind.entriesWanted, range]);
     this.after(ASK_EVERY_MS, () => {
       if (this.damage === damage) this.ask(damage);
     });
+    // Nothing of the log was there, only records that count no more.
+    if (damage.last < damage.first) return this.mend(damage, []);
+    const range = rangeCodec.encode({ first: damage.first, last: damage.last });
+    this.context.sendFrame(next, this.replica.group, [FrameKind.entriesWanted, range]);
   }
 
   private end(): void {

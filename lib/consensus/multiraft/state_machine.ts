@@ -26,11 +26,9 @@ export interface StateMachine {
    */
   apply(command: Uint8Array, context: ApplyContext): Packable;
   /**
-   * This and the next two only read what earlier releases wrote, which emptied the commands that a
-   * later one makes up for: whether this is such a command.
+   * This and the next one only read what earlier releases wrote, which emptied the commands that a
+   * later one makes up for: takes note of an emptied command.
    */
-  isSuperfluous?(command: Uint8Array): boolean;
-  /** Takes note of an emptied command. */
   passOver?(context: ApplyContext): void;
   /**
    * Whether the state is what all replicas have at this place of the log. It need not be from an
@@ -82,7 +80,6 @@ export function withApply(machine: StateMachine, apply: StateMachine["apply"]): 
     snapshot: (level) => machine.snapshot(level),
     restore: (snapshot) => machine.restore(snapshot),
     ...(machine.passOver === undefined ? {} : {
-      isSuperfluous: (command: Uint8Array) => machine.isSuperfluous!(command),
       passOver: (context: ApplyContext) => machine.passOver!(context),
       isExact: () => machine.isExact!(),
     }),

@@ -56,6 +56,21 @@ export interface DiskLock {
   release(): void;
 }
 
+/** Opens a file for as long as `use` runs. */
+export function withFile<T>(
+  disk: Disk,
+  path: string,
+  mode: "read" | "write" | "create",
+  use: (file: DiskFile) => T,
+): T {
+  const file = disk.open(path, mode);
+  try {
+    return use(file);
+  } finally {
+    file.close();
+  }
+}
+
 export function isDiskFull(thrown: unknown): thrown is TrilogError {
   return thrown instanceof TrilogError && thrown.code === "disk_full";
 }

@@ -21,16 +21,14 @@ import {
   STARTS_FILE,
 } from "./layout.ts";
 import { corrupt, CorruptFileError } from "./corrupt_file.ts";
-import { countOf } from "./emptied_record.ts";
-import { RecordKind, RecordReader, type StoredRecord } from "./record.ts";
-import { openSegment, type Segment } from "./segment.ts";
+import { countOf, RecordKind, type StoredRecord } from "./record.ts";
+import { openSegment, recordsIn, type Segment, type SegmentPlace } from "./segment.ts";
 import {
   type Chain,
   checkNewest,
   findChain,
   lengthOfClosed,
   listSegments,
-  type SegmentPlace,
 } from "./segment_chain.ts";
 import { LogIndex, readIndexFile } from "./segment_index.ts";
 import { replayRecords, surveyNewest, syncedAtLeast } from "./segment_scan.ts";
@@ -222,29 +220,9 @@ export function* recordsOf(
 ): Generator<StoredRecord> {
   const segment = openSegment(disk, directory, place, null, "read");
   try {
-    yield* walk(segment, joinPath(directory, segment.name), () => {});
+    yield* recordsIn(segment, segment.file.size(), () => {});
   } finally {
     segment.file.close();
-  }
-}
-
-/** Valid records in file order; `bad` gets the places of damaged bytes between or behind them. */
-function* walk(
-  segment: Segment,
-  path: string,
-  bad: (offset: number) => void,
-): Generator<StoredRecord> {
-  const size = segment.file.size();
-  const reader = new RecordReader(segment.file, path, segment.seed, size, WINDOW_BYTES);
-  for (let at = segment.headerEnd; at < size;) {
-    let record = reader.at(at);
-    if (record === null) {
-      bad(at);
-      record = reader.find(at + 1);
-      if (record === null) return;
-    }
-    yield record;
-    at = record.end;
   }
 }
 
@@ -374,11 +352,13 @@ class GroupInspector {
 
   /** Walks a segment; notes as faults the bad bytes that were durable. */
   private countRecords(segment: Segment, closedBytes: number | null) {
-    const file = joinPath(this.group.directory, segment.name);
+    const file = segment.path;
     const badOffsets: number[] = [];
     const counts = { entries: 0, hardStates: 0, markers: 0 };
     let syncedBytes = syncedAtLeast(segment, this.mark);
-    for (const record of walk(segment, file, (offset) => badOffsets.push(offset))) {
+    for (
+      const record of recordsIn(segment, segment.file.size(), (offset) => badOffsets.push(offset))
+    ) {
       counts.entries += countOf(record);
       if (record.kind === RecordKind.hardState) counts.hardStates += 1;
       if (record.kind === RecordKind.marker) counts.markers += 1;
@@ -407,7 +387,7 @@ class GroupInspector {
     const index = new LogIndex(start, header.base, header.baseMembership, header.lastTimeMs);
     for (let at = 0; at + 1 < places.length; at += 1) {
       const segment = openSegment(this.disk, directory, places[at], this.group.identity, "read");
-      const path = joinPath(directory, segment.name);
+      const path = segment.path;
       try {
         const bytes = lengthOfClosed(directory, places[at], places[at + 1]);
         replayRecords(segment, path, bytes, index, "closed");
@@ -415,7 +395,7 @@ class GroupInspector {
         segment.file.close();
       }
     }
-    const path = joinPath(directory, newest.name);
+    const path = newest.path;
     const { end } = surveyNewest(newest, path, this.mark);
     const { hardState } = replayRecords(newest, path, end, index, "newest");
     return {

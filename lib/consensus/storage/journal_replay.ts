@@ -27,8 +27,8 @@ import type { StoredGroup } from "./groups.ts";
 import { groupDirectory, joinPath, segmentName } from "./layout.ts";
 import { CorruptFileError } from "./corrupt_file.ts";
 import { Reserve } from "./reserve.ts";
-import { openSegment } from "./segment.ts";
-import { listSegments, type SegmentPlace } from "./segment_chain.ts";
+import { openSegment, type SegmentPlace } from "./segment.ts";
+import { listSegments } from "./segment_chain.ts";
 import type { GroupIdentity } from "./store.ts";
 import { readSyncMark, SyncMarkFile } from "./sync_mark.ts";
 

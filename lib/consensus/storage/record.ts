@@ -11,7 +11,12 @@
  *  16  u64  entry: index; hard state: commit; header: first index; base: its last index
  *  24  u64  term
  *  32  f64  entry and base: timeMs; emptied entries: that of the last one; else 0
- *  40       payload: data of the entry; vote; header or base as MessagePack; see emptied_record.ts
+ *  40       payload: data of the entry; vote; header or base as MessagePack; number of emptied
+ *           entries (u32; none for a single one)
+ *
+ * Emptied entries have lost their commands: releases emptied those that a later one made up for.
+ * Index and term stay, so nothing changes for Raft. Two logs may thus differ in the data of an
+ * entry, but only where one has none.
  *
  * The checksum's seed holds cluster, group and segment number, and the record's own position is
  * mixed in, so that a record in another's place fails as surely as a damaged one.
@@ -38,7 +43,7 @@ export const RecordKind = {
   marker: 4,
   /** The log now begins after this snapshot. */
   base: 5,
-  /** Entries of one term, from `index` on, that are `EntryKind.emptied`; see `emptied_record.ts`. */
+  /** Entries of one term, from `index` on, that are `EntryKind.emptied`. */
   emptied: 6,
 } as const;
 export type RecordKind = typeof RecordKind[keyof typeof RecordKind];
@@ -62,6 +67,23 @@ export interface StoredRecord extends RecordFields {
   readonly position: number;
   readonly end: number;
   readonly synced: number;
+}
+
+/** How many entries a record holds. */
+export function countOf({ kind, payload }: RecordFields): number {
+  if (kind === RecordKind.entry) return 1;
+  if (kind !== RecordKind.emptied) return 0;
+  return payload.length === 0 ? 1 : viewOf(payload).getUint32(0, true);
+}
+
+/** The record of `count` emptied entries from `index` on, the last one stamped `timeMs`. */
+export function emptiedRecord(
+  { index, term, timeMs }: Pick<RecordFields, "index" | "term" | "timeMs">,
+  count: number,
+): RecordFields {
+  const payload = new Uint8Array(count === 1 ? 0 : 4);
+  if (count > 1) viewOf(payload).setUint32(0, count, true);
+  return { kind: RecordKind.emptied, entryKind: 0, index, term, timeMs, payload };
 }
 
 /** Length of the payload by a record's header alone, which may be damaged. */
@@ -134,6 +156,10 @@ export class RecordWriter {
     if (filling > 0) this.bytes.fill(0, end - filling, end);
     view.setUint32(at, checksum(this.bytes, at, end, this.seed, this.position + at), true);
     this.length = end;
+  }
+
+  addRecord({ kind, entryKind, index, term, timeMs, payload }: RecordFields): void {
+    this.add(kind, entryKind, index, term, timeMs, payload);
   }
 
   /** The bytes of the write: a view that the next `start` overwrites. */

@@ -41,7 +41,7 @@ import {
   TEMPORARY_SUFFIX,
 } from "./layout.ts";
 import { corrupt, CorruptFileError, readOrCorrupt } from "./corrupt_file.ts";
-import { createSegment, openSegment, type Segment } from "./segment.ts";
+import { createSegment, openSegment, type Segment, type SegmentFile } from "./segment.ts";
 import { encodeIndexFile, LogIndex, readIndexFile, writeIndexFile } from "./segment_index.ts";
 import { type Chain, checkNewest, findChain, lengthOfClosed } from "./segment_chain.ts";
 import { replayRecords, significantRecords, type Survey, surveyNewest } from "./segment_scan.ts";
@@ -49,19 +49,9 @@ import type { SnapshotFiles } from "./snapshot_files.ts";
 import type { OpenOptions, RecoveredState, RecoveryReport } from "./store.ts";
 import { readSyncMark, type SyncMark } from "./sync_mark.ts";
 
-/** A segment file that belongs to the log. */
-export interface SegmentFile {
-  readonly number: number;
-  readonly first: Index;
-  /** Bytes that belong to the log; the newest segment's grow. */
-  bytes: number;
-  /** Superfluous commands before this entry are gone; 0 where none are. */
-  emptiedBefore: Index;
-}
-
 /** A segment that is being written. */
 export function segmentFile({ header: { number, first } }: Segment, bytes: number): SegmentFile {
-  return { number, first, bytes, emptiedBefore: 0 };
+  return { number, first, bytes };
 }
 
 export interface RecoveredLog {
@@ -187,7 +177,7 @@ class Recovery {
   ): RecoveredLog | null {
     const { newest } = found;
     const { header } = newest;
-    const path = this.path(newest.name);
+    const path = newest.path;
     const survey = surveyNewest(newest, path, mark);
     const hasTail = survey.significantEnd > survey.synced;
     const start = found.places[0].first - 1;
@@ -227,8 +217,7 @@ class Recovery {
       const path = this.path(segmentName(place.number, place.first));
       checkFollows(path, place.first, index);
       this.checkLength(path, bytes);
-      const emptiedBefore = place.emptied?.before ?? 0;
-      segments.push({ number: place.number, first: place.first, bytes, emptiedBefore });
+      segments.push({ number: place.number, first: place.first, bytes });
       const { directory, identity } = options;
       const known = readIndexFile(disk, directory, identity, place.number, bytes);
       if (known !== null) {
@@ -306,9 +295,10 @@ class Recovery {
 
   /** Keeps a copy of the bytes that never became durable, for people to look at. */
   private setAside(newest: Segment, scan: Survey): void {
+    const name = segmentName(newest.header.number, newest.header.first);
     const bytes = new Uint8Array(scan.size - scan.end);
-    readOrCorrupt(newest.file, this.path(newest.name), scan.end, bytes);
-    const copy = this.path(`${SET_ASIDE_DIRECTORY}/${newest.name}.${scan.end}`);
+    readOrCorrupt(newest.file, newest.path, scan.end, bytes);
+    const copy = this.path(`${SET_ASIDE_DIRECTORY}/${name}.${scan.end}`);
     try {
       this.disk.makeDirectory(this.path(SET_ASIDE_DIRECTORY));
       this.disk.remove(copy);
@@ -319,7 +309,7 @@ class Recovery {
       this.note(`no copy of the bytes set aside: ${String(thrown)}`);
     }
     this.bytesSetAside += bytes.length;
-    this.note(`${bytes.length} bytes of ${newest.name} from ${scan.end} on were never synced`);
+    this.note(`${bytes.length} bytes of ${name} from ${scan.end} on were never synced`);
   }
 
   /**
@@ -331,7 +321,7 @@ class Recovery {
     if (survey.size > survey.end) file.truncate(survey.end);
     const markers = new Uint8Array(survey.end - survey.synced);
     if (markers.length > 0) {
-      readOrCorrupt(file, this.path(newest.name), survey.synced, markers);
+      readOrCorrupt(file, newest.path, survey.synced, markers);
       file.writeAt(survey.synced, markers);
     }
     if (markers.length > 0 || survey.size > survey.end) file.syncNow();
@@ -348,7 +338,7 @@ class Recovery {
     hardState: HardState,
   ): void {
     const { disk, options } = this;
-    const tail = significantRecords(newest, this.path(newest.name), survey.synced, survey.end);
+    const tail = significantRecords(newest, newest.path, survey.synced, survey.end);
     createSegment(disk, options.directory, {
       ...options.identity,
       number: newest.header.number + 1,

@@ -1,12 +1,13 @@
 /**
  * One segment file: the preamble (file_format.ts), a header record, then records in the order in
  * which they were appended. A segment is made under a temporary name, synced, renamed, and its
- * directory synced, so under its final name its header is always complete.
+ * directory synced, so under its final name its header is always complete. A closed one is never
+ * changed: a repair makes a new file under its name in the same way.
  */
 
 import { assert } from "../../base/assert.ts";
 import { type Codec, flag, grown, nullable, record, text, whole } from "../../base/codec.ts";
-import { utf8 } from "../../base/bytes.ts";
+import { EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { isNewer } from "../../base/levels.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
@@ -66,23 +67,23 @@ export interface SegmentHeader {
   readonly lastTimeMs: number;
   /** Replica that wrote it; null in format version 1, and where the writer has no identity. */
   readonly replica: string | null;
-  /** Of a closed segment that a release wrote again without superfluous commands. */
-  readonly emptied: EmptiedSegment | null;
+  /** Of a closed segment that was written again: repaired, or by a release without superfluous commands. */
+  readonly rewritten: RewrittenSegment | null;
 }
 
 /** What a segment that was rewritten says about itself. */
-export interface EmptiedSegment {
+export interface RewrittenSegment {
   /** Bytes of the segment as it was closed, which the next one's `previousBytes` states. */
   readonly closedBytes: number;
   /** Bytes that follow the header now. */
   readonly bodyBytes: number;
-  /** Superfluous commands before this entry are gone. */
+  /** Superfluous commands before this entry are gone; 0 after a repair, which may bring them back. */
   readonly before: Index;
 }
 
 /** The header of a segment that is made; a replica that is left out is stored as unknown. */
 export type NewSegment =
-  & Omit<SegmentHeader, "replica" | "emptied">
+  & Omit<SegmentHeader, "replica" | "rewritten">
   & Pick<GroupIdentity, "replica">;
 
 const fullHeader: Codec<SegmentHeader> = record({
@@ -98,23 +99,22 @@ const fullHeader: Codec<SegmentHeader> = record({
   membership,
   lastTimeMs: time,
   replica: nullable(text),
-  emptied: nullable(record({ closedBytes: whole, bodyBytes: whole, before: whole })),
+  rewritten: nullable(record({ closedBytes: whole, bodyBytes: whole, before: whole })),
 });
 const headerCodec = grown(
   grown(fullHeader, { fields: 11, added: [null, null] }),
   { fields: 12, added: [null] },
 );
 
-export function encodeHeader(header: SegmentHeader): Uint8Array {
+function encodeHeader(header: SegmentHeader): Uint8Array {
   return pack(headerCodec.encode(header));
 }
 
 export function addHardState(writer: RecordWriter, state: HardState): void {
-  const vote = state.vote === null ? NO_VOTE : bytesOfVote(state.vote);
+  const vote = state.vote === null ? EMPTY_BYTES : bytesOfVote(state.vote);
   const voted = state.vote === null ? 0 : 1;
   writer.add(RecordKind.hardState, voted, state.commit, state.term, 0, vote);
 }
-const NO_VOTE = new Uint8Array(0);
 
 /** Nearly every write has a hard state, for its commit index, and there are few replicas to vote for. */
 const votes = new Map<string, Uint8Array>();
@@ -131,9 +131,21 @@ export function addBase(writer: RecordWriter, base: SnapshotMeta): void {
   writer.add(RecordKind.base, 0, last.index, last.term, timeMs, pack(snapshotMeta.encode(base)));
 }
 
+/** A segment file, as its name says. */
+export interface SegmentPlace {
+  readonly number: number;
+  readonly first: Index;
+}
+
+/** A segment file that belongs to the log. */
+export interface SegmentFile extends SegmentPlace {
+  /** Bytes that belong to the log; the newest segment's grow. */
+  bytes: number;
+}
+
 /** An open segment and how to read it. */
 export interface Segment {
-  readonly name: string;
+  readonly path: string;
   readonly file: DiskFile;
   readonly seed: number;
   readonly header: SegmentHeader;
@@ -156,9 +168,8 @@ export function createSegment(
   fields: NewSegment,
   tail: readonly RecordFields[] = [],
 ): Segment {
-  const header: SegmentHeader = { ...fields, replica: fields.replica ?? null, emptied: null };
-  const name = segmentName(header.number, header.first);
-  const path = joinPath(directory, name);
+  const header: SegmentHeader = { ...fields, replica: fields.replica ?? null, rewritten: null };
+  const path = joinPath(directory, segmentName(header.number, header.first));
   const payload = encodeHeader(header);
   const headerEnd = PREAMBLE_BYTES + RECORD_HEADER_BYTES + payload.length;
   let initialBytes = headerEnd;
@@ -166,14 +177,62 @@ export function createSegment(
   const seed = checksumSeed(header, header.number);
   writer.start(seed, PREAMBLE_BYTES, initialBytes);
   writer.add(RecordKind.header, 0, header.first, header.hardState.term, 0, payload);
-  for (const item of tail) {
-    writer.add(item.kind, item.entryKind, item.index, item.term, item.timeMs, item.payload);
-  }
+  for (const item of tail) writer.addRecord(item);
   assert(writer.end === initialBytes, "a new segment is as long as it says");
-  const file = writeNew(disk, path, writer.finish());
+  const file = writeNew(disk, path, (file) => file.writeAt(PREAMBLE_BYTES, writer.finish()));
   writer.release();
   syncName(disk, directory, path);
-  return { name, file, seed, header, headerEnd, initialBytes };
+  return { path, file, seed, header, headerEnd, initialBytes };
+}
+
+/** What is read or written at a time where a whole segment is. */
+const PART_BYTES = 1024 * 1024;
+
+/**
+ * Replaces a closed segment of `bytes` bytes, durably, by one with the records that `fill` adds; `add`
+ * returns them with their places. Returns the new length, which is never the old one: an index file
+ * states the length that it was made for. Throws `disk_full` (the old file stays) or `disk_failed`.
+ */
+export function rewriteSegment(
+  disk: Disk,
+  directory: string,
+  { path, seed, header }: Segment,
+  bytes: number,
+  fill: (add: (record: RecordFields) => StoredRecord) => void,
+): number {
+  const closedBytes = header.rewritten?.closedBytes ?? bytes;
+  const headerOf = (bodyBytes: number) =>
+    encodeHeader({ ...header, rewritten: { closedBytes, bodyBytes, before: 0 } });
+  // The header states the length of what follows: it is written last, into room for the longest one.
+  const room = headerOf(closedBytes).length;
+  const headerEnd = PREAMBLE_BYTES + RECORD_HEADER_BYTES + room;
+  let end = headerEnd;
+  writeNew(disk, path, (file) => {
+    const flush = () => {
+      file.writeAt(end, writer.finish());
+      end = writer.end;
+      writer.start(seed, end, 0);
+    };
+    writer.start(seed, end, 0);
+    fill((record) => {
+      if (writer.end - end >= PART_BYTES) flush();
+      const position = writer.end;
+      writer.addRecord(record);
+      return { ...record, position, end: writer.end, synced: 0 };
+    });
+    if (writer.end === bytes) writer.add(RecordKind.marker, 0, 0, 0, 0, EMPTY_BYTES);
+    flush();
+    // They all were in it when it was closed.
+    if (end - headerEnd > closedBytes) throw corrupt(path, 0, "the entries do not fit there");
+    const payload = headerOf(end - headerEnd);
+    const { first, hardState: { term } } = header;
+    writer.start(seed, PREAMBLE_BYTES, end);
+    writer.add(RecordKind.header, 0, first, term, 0, payload, room - payload.length);
+    file.writeAt(PREAMBLE_BYTES, writer.finish());
+  }).close();
+  writer.release();
+  syncName(disk, directory, path);
+  return end;
 }
 
 /**
@@ -190,13 +249,13 @@ function syncName(disk: Disk, directory: string, path: string): void {
   }
 }
 
-function writeNew(disk: Disk, path: string, records: Uint8Array): DiskFile {
+function writeNew(disk: Disk, path: string, write: (file: DiskFile) => void): DiskFile {
   const temporary = path + TEMPORARY_SUFFIX;
   disk.remove(temporary);
   const file = disk.open(temporary, "create");
   try {
     file.writeAt(0, preamble(Magic.segment));
-    file.writeAt(PREAMBLE_BYTES, records);
+    write(file);
     file.syncNow();
     disk.rename(temporary, path);
     return file;
@@ -249,7 +308,7 @@ class FileHead implements ReadableFile {
 export function openSegment(
   disk: Disk,
   directory: string,
-  place: { readonly number: number; readonly first: Index },
+  place: SegmentPlace,
   expected: GroupIdentity | null,
   mode: "read" | "write",
 ): Segment {
@@ -266,17 +325,29 @@ export function openSegment(
       .at(PREAMBLE_BYTES);
     if (stored === null) throw wrongHeader(head, name, identity, place.number);
     const header = readHeader(stored, name, identity, place);
-    return {
-      name: segmentName(place.number, place.first),
-      file,
-      seed,
-      header,
-      headerEnd: stored.end,
-      initialBytes: stored.synced,
-    };
+    return { path: name, file, seed, header, headerEnd: stored.end, initialBytes: stored.synced };
   } catch (thrown) {
     file.close();
     throw thrown;
+  }
+}
+
+/** The valid records before `limit` in file order; `bad` gets the places of the bytes that are none. */
+export function* recordsIn(
+  { file, path, seed, headerEnd }: Segment,
+  limit: number,
+  bad: (offset: number) => void,
+): Generator<StoredRecord, void, void> {
+  const reader = new RecordReader(file, path, seed, limit, PART_BYTES);
+  for (let at = headerEnd; at < limit;) {
+    let record = reader.at(at);
+    if (record === null) {
+      bad(at);
+      record = reader.find(at + 1);
+      if (record === null) return;
+    }
+    yield record;
+    at = record.end;
   }
 }
 
@@ -284,7 +355,7 @@ function readHeader(
   stored: StoredRecord,
   name: string,
   identity: GroupIdentity,
-  place: { readonly number: number; readonly first: Index },
+  place: SegmentPlace,
 ): SegmentHeader {
   if (stored.kind !== RecordKind.header) {
     throw corrupt(name, PREAMBLE_BYTES, "its first record is no header");

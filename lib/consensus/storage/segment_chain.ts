@@ -1,6 +1,5 @@
 /** Which segment files of a directory make up the log, and which no longer count. */
 
-import type { Index } from "../raft/types.ts";
 import type { Disk } from "./disk.ts";
 import {
   joinPath,
@@ -10,21 +9,15 @@ import {
   SYNC_MARK_FILE,
 } from "./layout.ts";
 import { corrupt } from "./corrupt_file.ts";
-import { type EmptiedSegment, openSegment, type Segment } from "./segment.ts";
+import { openSegment, type RewrittenSegment, type Segment, type SegmentPlace } from "./segment.ts";
 import type { GroupIdentity } from "./store.ts";
 import type { SyncMark } from "./sync_mark.ts";
-
-/** A segment file, as its name says. */
-export interface SegmentPlace {
-  readonly number: number;
-  readonly first: Index;
-}
 
 export interface ChainedPlace extends SegmentPlace {
   /** Bytes of the segment before that belong to the log, as it was closed. */
   readonly previousBytes: number;
   /** Of a segment that was rewritten since. */
-  readonly emptied: EmptiedSegment | null;
+  readonly rewritten: RewrittenSegment | null;
   readonly headerEnd: number;
 }
 
@@ -79,8 +72,8 @@ export function findChain(
 }
 
 function chained(place: SegmentPlace, { header, headerEnd }: Segment): ChainedPlace {
-  const { previousBytes, emptied } = header;
-  return { ...place, previousBytes, emptied, headerEnd };
+  const { previousBytes, rewritten } = header;
+  return { ...place, previousBytes, rewritten, headerEnd };
 }
 
 /**
@@ -88,10 +81,11 @@ function chained(place: SegmentPlace, { header, headerEnd }: Segment): ChainedPl
  * rewritten in place of another one than was closed.
  */
 export function lengthOfClosed(directory: string, place: ChainedPlace, next: ChainedPlace): number {
-  const { emptied, headerEnd, number, first } = place;
-  if (emptied === null) return next.previousBytes;
-  if (emptied.closedBytes === next.previousBytes) return headerEnd + emptied.bodyBytes;
-  const state = `it takes the place of ${emptied.closedBytes} bytes, not of ${next.previousBytes}`;
+  const { rewritten, headerEnd, number, first } = place;
+  if (rewritten === null) return next.previousBytes;
+  if (rewritten.closedBytes === next.previousBytes) return headerEnd + rewritten.bodyBytes;
+  const state =
+    `it takes the place of ${rewritten.closedBytes} bytes, not of ${next.previousBytes}`;
   throw corrupt(joinPath(directory, segmentName(number, first)), 0, state);
 }
 

@@ -29,8 +29,7 @@ import type { Disk } from "./disk.ts";
 import { encodeChecked, Magic, readChecked } from "./file_format.ts";
 import { indexName, joinPath } from "./layout.ts";
 import { corrupt } from "./corrupt_file.ts";
-import { countOf } from "./emptied_record.ts";
-import { checksumSeed, type RecordFields, type StoredRecord } from "./record.ts";
+import { checksumSeed, countOf, type StoredRecord } from "./record.ts";
 import type { GroupIdentity } from "./store.ts";
 
 const POINT_SPACING_BYTES = 16 * 1024;
@@ -74,33 +73,6 @@ export class Run {
     return this.pointPositions[lastAtMost(this.pointIndexes, index)];
   }
 
-  /** `count` entries from `first` on were written again, as one record at `position`. */
-  moved(
-    { first, count, position }: { first: Index; count: number; position: number | null },
-  ): void {
-    for (let slot = lastAtMost(this.pointIndexes, first + count - 1); slot >= 0; slot -= 1) {
-      if (this.pointIndexes[slot] < first) return;
-      this.pointIndexes[slot] = first;
-      this.pointPositions[slot] = position!;
-    }
-  }
-
-  /** The same run without the positions between two others: records may lie elsewhere there. */
-  without(from: number, to: number): Run {
-    const run = new Run(this.segment, this.term, this.first);
-    run.last = this.last;
-    run.end = this.end;
-    run.memberships = this.memberships;
-    for (const [slot, position] of this.pointPositions.entries()) {
-      const isUnsure = position > from && position < to;
-      // A walk to the run's first entries has to begin somewhere.
-      if (isUnsure && slot > 0) continue;
-      run.pointIndexes.push(this.pointIndexes[slot]);
-      run.pointPositions.push(isUnsure ? from : position);
-    }
-    return run;
-  }
-
   endAt(last: Index): void {
     this.last = last;
     this.memberships = this.memberships.filter((item) => item.index <= last);
@@ -137,6 +109,10 @@ export class LogIndex {
   runOf(index: Index): Run | null {
     const run = this.runs[firstPlace(0, this.runs.length, (at) => this.runs[at].last >= index)];
     return run !== undefined && run.first <= index ? run : null;
+  }
+
+  runsOf(segment: number): Run[] {
+    return this.runs.filter((run) => run.segment === segment);
   }
 
   /** Whether a segment's record is the entry, or the entries, that the log has from its index on. */
@@ -186,6 +162,14 @@ export class LogIndex {
   }
   private superseded = false;
 
+  /** The same of any record of a segment; those that hold no entries change nothing. */
+  addRecord(segment: number, record: StoredRecord, name: string): void {
+    const count = countOf(record);
+    if (count === 0) return;
+    const { position, end } = record;
+    this.addEntry(segment, record, membershipIn(record, name), position, end, name, count);
+  }
+
   /** Takes a closed segment's run into the index. */
   addRun(run: Run, name: string): void {
     this.makeRoomAt(run.first, name, run.pointPositions[0]);
@@ -224,13 +208,13 @@ export class LogIndex {
     return this.runs.some((run) => run.segment === segment && run.last > index);
   }
 
-  forgetSegment(segment: number): void {
+  /** A segment has these runs now: the same entries in other places, or none when it is removed. */
+  replaceRuns(segment: number, runs: readonly Run[]): void {
     const last = this.lastIndex;
-    const kept = this.runs.filter((run) => run.segment !== segment);
-    this.runs.length = 0;
-    for (const run of kept) this.runs.push(run);
+    const at = this.runs.findIndex((run) => run.segment === segment);
+    this.runs.splice(at, this.runsOf(segment).length, ...runs);
     this.changes += 1;
-    if (kept.length === 0) this.floor = last;
+    if (this.runs.length === 0) this.floor = last;
   }
 
   /** Memberships of the entries after the base, ascending. */
@@ -257,18 +241,14 @@ export class LogIndex {
   }
 }
 
-/** The membership that an entry's record carries, or null; `name` and `position` for the error. */
-export function membershipIn(
-  entry: RecordFields,
-  name: string,
-  position: number,
-): Membership | null {
+/** The membership that an entry's record carries, or null; `name` is its file, for the error. */
+function membershipIn(entry: StoredRecord, name: string): Membership | null {
   if (entry.entryKind !== EntryKind.membership) return null;
   try {
     return decodeMembership(entry.payload);
   } catch (thrown) {
     if (isNewer(thrown)) throw thrown;
-    throw corrupt(name, position, `entry ${entry.index} is no membership`, thrown);
+    throw corrupt(name, entry.position, `entry ${entry.index} is no membership`, thrown);
   }
 }
 
@@ -330,10 +310,10 @@ function indexSeed(identity: GroupIdentity, number: number): number {
 export function encodeIndexFile(
   identity: GroupIdentity,
   segment: { readonly number: number; readonly bytes: number; readonly records: number },
-  index: Pick<LogIndex, "runs">,
+  index: LogIndex,
 ): Uint8Array {
   const { cluster, group } = identity;
-  const runs = index.runs.filter((run) => run.segment === segment.number).map((run) => ({
+  const runs = index.runsOf(segment.number).map((run) => ({
     term: run.term,
     first: run.first,
     last: run.last,

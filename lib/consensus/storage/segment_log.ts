@@ -21,9 +21,9 @@ import { type Disk, isDiskFull } from "./disk.ts";
 import { GroupCommit } from "./group_commit.ts";
 import { indexName, joinPath, segmentName } from "./layout.ts";
 import { RECORD_HEADER_BYTES, RecordKind, RecordWriter } from "./record.ts";
-import { type RecoveredLog, recoveredState, recoverLog, type SegmentFile } from "./recovery.ts";
+import { type RecoveredLog, recoveredState, recoverLog } from "./recovery.ts";
 import { Reserve } from "./reserve.ts";
-import { addBase, addHardState, createSegment, type Segment } from "./segment.ts";
+import { addBase, addHardState, createSegment, type Segment, type SegmentFile } from "./segment.ts";
 import { encodeIndexFile, type LogIndex, membershipOf, writeIndexFile } from "./segment_index.ts";
 import { SegmentRepair } from "./segment_repair.ts";
 import { SegmentFiles } from "./segment_reader.ts";
@@ -80,7 +80,6 @@ class SegmentLog implements LogStore {
   private readonly commit = new GroupCommit(() => this.flush());
   private readonly index: LogIndex;
   private readonly files: SegmentFiles;
-  private readonly repair: SegmentRepair;
   private readonly syncMark: SyncMarkFile;
   private segments: SegmentFile[];
   private hardState: HardState;
@@ -108,7 +107,6 @@ class SegmentLog implements LogStore {
     const { directory, identity } = options;
     this.syncMark = new SyncMarkFile(disk, directory, identity);
     this.files = new SegmentFiles(disk, directory, identity);
-    this.repair = new SegmentRepair(disk, directory, identity);
     this.recovered = recoveredState(this.index, this.hardState);
     this.reserve.tryRestore();
     this.mark();
@@ -176,7 +174,7 @@ class SegmentLog implements LogStore {
     let position = entriesAt;
     for (let at = 0; at < entries.length; at += 1) {
       const end = position + RECORD_HEADER_BYTES + entries[at].data.length;
-      this.index.addEntry(number, entries[at], memberships[at], position, end, segment.name);
+      this.index.addEntry(number, entries[at], memberships[at], position, end, segment.path);
       position = end;
     }
     assert(entries.length === 0 || position === listed.bytes, "positions add up");
@@ -259,7 +257,7 @@ class SegmentLog implements LogStore {
     if (reset === null) this.closeActive();
     else segment.file.close();
     const { header: { number, first }, initialBytes: bytes } = created;
-    const next: SegmentFile = { number, first, bytes, emptiedBefore: 0 };
+    const next: SegmentFile = { number, first, bytes };
     this.segments.push(next);
     this.segmentSize.measure(this.bytes());
     this.active = { segment: created, listed: next, synced: next.bytes, records: 1 };
@@ -320,19 +318,25 @@ class SegmentLog implements LogStore {
     if (run === null) return null;
     // What other records of the newest segment say is in the header of the next one.
     if (run.segment === this.active.listed.number) this.startSegment(null);
-    return this.repair.find(this.closed(run.segment), this.index);
+    return this.repairOf(run.segment).find();
   }
 
   mend(damage: Damage, entries: readonly Entry[]): Damage | null {
-    this.commit.check();
-    const closed = this.closed(damage.segment);
-    return this.orPoison(() => this.repair.mend(closed, damage, entries, this.index));
+    // A repair leaves superseded entries out: a crash must not bring them back to life.
+    this.syncNow();
+    const { segment } = damage;
+    const oldest = this.segments[0].number;
+    if (segment < oldest) return null;
+    const next = this.segments[segment - oldest + 1];
+    const writeIndex = (content: Uint8Array) => this.writeIndex(segment, content);
+    return this.orPoison(() => this.repairOf(segment).mend(damage, entries, next, writeIndex));
   }
 
-  /** A closed segment that is about to be changed; null where it is gone. */
-  private closed(number: number): SegmentFile | null {
+  private repairOf(number: number): SegmentRepair {
+    // A file that is open stays the one that it was when another takes its name.
     this.files.forget(number);
-    return this.segments.find((segment) => segment.number === number) ?? null;
+    const listed = this.segments[number - this.segments[0].number];
+    return new SegmentRepair(this.disk, this.options.directory, this.identity, this.index, listed);
   }
 
   segmentStarts() {
@@ -418,7 +422,7 @@ class SegmentLog implements LogStore {
     this.files.forget(number);
     this.disk.remove(joinPath(directory, segmentName(number, first)));
     this.disk.remove(joinPath(directory, indexName(number)));
-    this.index.forgetSegment(number);
+    this.index.replaceRuns(number, []);
   }
 
   snapshots(): readonly SnapshotMeta[] {
@@ -560,8 +564,8 @@ class SegmentStarts {
     this.asOf = this.index.changes;
     for (const { segment, first } of this.index.runs) {
       if (this.starts[this.starts.length - 1]?.number === segment) continue;
-      const { bytes, emptiedBefore } = segments[segment - segments[0].number];
-      this.starts.push({ number: segment, first, bytes, emptiedBefore });
+      const { bytes } = segments[segment - segments[0].number];
+      this.starts.push({ number: segment, first, bytes });
     }
   }
 }

@@ -3,12 +3,9 @@
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { type Entry, EntryKind, type Index } from "../raft/types.ts";
 import type { Disk } from "./disk.ts";
-import { joinPath } from "./layout.ts";
 import { corrupt, CorruptFileError } from "./corrupt_file.ts";
-import { countOf } from "./emptied_record.ts";
-import { RecordKind, RecordReader, type StoredRecord } from "./record.ts";
-import type { SegmentFile } from "./recovery.ts";
-import { openSegment, type Segment } from "./segment.ts";
+import { countOf, RecordKind, RecordReader, type StoredRecord } from "./record.ts";
+import { openSegment, type Segment, type SegmentFile } from "./segment.ts";
 import type { LogIndex, Run } from "./segment_index.ts";
 import type { GroupIdentity } from "./store.ts";
 
@@ -104,7 +101,7 @@ export class SegmentFiles {
 
   /** Gathers entries of one run; false when the read has enough. */
   private readRun(segment: Segment, run: Run, from: Index, gathering: Gathering): boolean {
-    const path = joinPath(this.directory, segment.name);
+    const { path } = segment;
     const reader = new RecordReader(segment.file, path, segment.seed, run.end, 0);
     let expected = run.indexBefore(from);
     let position = run.positionBefore(from);
@@ -118,7 +115,7 @@ export class SegmentFiles {
       const count = countOf(record);
       if (count === 0) continue;
       const isOther = record.index !== expected || record.term !== run.term;
-      // Where a repair was cut short, the way to a run's first entry begins before it.
+      // Releases repaired in place: after that, the way to a run's first entry may begin before it.
       if (isOther && expected === run.first && position < run.end) continue;
       if (isOther) {
         throw corrupt(path, record.position, `there is another entry than ${expected}`);

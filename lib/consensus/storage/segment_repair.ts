@@ -1,204 +1,139 @@
 /**
- * Repairing a closed segment in place. Every live entry that cannot be read is written again, with
- * bytes that another replica gave: by log matching, an entry of that index and term is the same
- * everywhere, so it has the length that it had and fits where it was. Where a replica has emptied it
- * it is shorter. Other records between the damaged bytes (hard states, bases,
- * superseded entries) count no more once a segment is closed; a marker takes their place.
+ * Repairing a closed segment: it is written again as a new file, with the live entries that can be
+ * read and those that another replica gave. By log matching, an entry of that index and term is the
+ * same everywhere. Its other records (hard states, bases, superseded entries) count no more, once
+ * what superseded them is durable. Entries that were given wait in memory until none is missing and
+ * the disk has room for the segment once more.
  *
- * Crash windows: a record that is half written is damage as before, and is found and written again.
- * Entries may lie at other positions afterwards, so the index file leaves out those in the damage
- * first. It must be there all the time: without it an opening would have to read the whole segment,
- * and could not.
+ * Crash windows: before the new file has the name, the damaged one and its index file are as they
+ * were. That index file must stay: without it an opening would have to read the whole segment, and
+ * could not. Afterwards it states another length and is not used, until the new one replaces it.
  */
 
-import { type Entry, EntryKind } from "../raft/types.ts";
-import type { Disk } from "./disk.ts";
-import { replaceFile } from "./file_format.ts";
-import { indexName, joinPath } from "./layout.ts";
+import { TrilogError } from "../../base/errors.ts";
+import type { Entry, Index } from "../raft/types.ts";
 import { corrupt } from "./corrupt_file.ts";
-import { addEmptied, countOf, emptiedPayloadBytes, type EmptiedRun } from "./emptied_record.ts";
-import { RECORD_HEADER_BYTES, RecordKind, RecordReader, RecordWriter } from "./record.ts";
-import { openSegment, type Segment } from "./segment.ts";
-import type { SegmentFile } from "./recovery.ts";
+import type { Disk } from "./disk.ts";
+import { countOf, emptiedRecord, type RecordFields, RecordKind } from "./record.ts";
+import {
+  openSegment,
+  recordsIn,
+  rewriteSegment,
+  type Segment,
+  type SegmentFile,
+} from "./segment.ts";
+import { encodeIndexFile, LogIndex } from "./segment_index.ts";
 import type { Damage, GroupIdentity } from "./store.ts";
-import { encodeIndexFile, type LogIndex, readIndexFile } from "./segment_index.ts";
 
-const WINDOW_BYTES = 1024 * 1024;
-
-/** Finds and repairs damage in the closed segments of one log. */
+/** One step in the repair of the closed segment `listed`. */
 export class SegmentRepair {
+  /** Its live entries. Later ones may supersede them from the end, between two steps. */
+  private readonly first: Index;
+  private readonly last: Index;
+
   constructor(
     private readonly disk: Disk,
     private readonly directory: string,
     private readonly identity: GroupIdentity,
-  ) {}
-
-  /** The first damage of a closed segment; null where there is none, or the segment is gone. */
-  find(listed: SegmentFile | null, index: LogIndex): Damage | null {
-    return this.open(listed, (segment, path) => findDamage(segment, path, listed!.bytes, index));
+    private readonly index: LogIndex,
+    private readonly listed: SegmentFile,
+  ) {
+    const runs = index.runsOf(listed.number);
+    this.first = runs[0]?.first ?? listed.first;
+    this.last = runs.at(-1)?.last ?? listed.first - 1;
   }
 
-  /** Writes entries from `damage.first` on again; what is damaged in the segment after that. */
+  /** The first damage; null where there is none. */
+  find(): Damage | null {
+    return this.open((old) => this.walk(old, [], () => {}));
+  }
+
+  /**
+   * See `LogStore.mend`. `next` is the segment after this one; `writeIndex` gets the index file of
+   * the new one.
+   */
   mend(
-    listed: SegmentFile | null,
     damage: Damage,
     entries: readonly Entry[],
-    index: LogIndex,
+    next: SegmentFile,
+    writeIndex: (content: Uint8Array) => void,
   ): Damage | null {
-    return this.open(listed, (segment, path) => {
-      // The log has changed meanwhile: other entries of the segment may count.
-      if (damage.asOf !== index.changes) return findDamage(segment, path, listed!.bytes, index);
-      this.coarsenIndexFile(listed!, damage, index);
-      const left = mendDamage(this.disk, this.directory, segment, damage, entries, index);
-      return left ?? findDamage(segment, path, listed!.bytes, index);
+    const given = [...damage.given, ...entries];
+    const first = damage.first + entries.length;
+    const last = Math.min(damage.last, this.last);
+    if (first <= last) return { ...damage, first, last, given };
+    return this.open((old) => {
+      // To find that out by writing would take the last room from all other logs, again and again.
+      if ((this.disk.freeBytes() ?? Infinity) < this.listed.bytes) {
+        throw new TrilogError("disk_full", `Cannot repair ${old.path}: no space left for a copy`);
+      }
+      const left = this.walk(old, given, () => {});
+      if (left === null || left.first <= left.last) return left;
+      writeIndex(this.rewrite(old, given, next.first - 1));
+      return null;
     });
   }
 
-  /** Durable when it returns; nothing is written where the file names no position in the damage. */
-  private coarsenIndexFile(
-    { number, bytes }: SegmentFile,
-    { from, to }: Damage,
-    index: LogIndex,
-  ): void {
-    const { disk, directory, identity } = this;
-    const known = readIndexFile(disk, directory, identity, number, bytes);
-    const runs = known?.runs ?? index.runs.filter((run) => run.segment === number);
-    const isNamed = runs.some(({ pointPositions }) =>
-      pointPositions.some((position) => position > from && position < to)
-    );
-    if (known !== null && !isNamed) return;
-    const segment = { number, bytes, records: known?.records ?? 0 };
-    const coarse = { runs: runs.map((run) => run.without(from, to)) };
-    replaceFile(disk, directory, indexName(number), encodeIndexFile(identity, segment, coarse));
+  /** `closedAt`: where the log ended when the segment was closed. Returns its index file. */
+  private rewrite(old: Segment, given: readonly Entry[], closedAt: Index): Uint8Array {
+    const { disk, directory, listed, last } = this;
+    const { number } = listed;
+    const written = new LogIndex(listed.first - 1, null, old.header.baseMembership, 0);
+    let records = 1;
+    listed.bytes = rewriteSegment(disk, directory, old, listed.bytes, (add) => {
+      const take = (record: RecordFields) => {
+        written.addRecord(number, add(record), old.path);
+        records += 1;
+      };
+      const left = this.walk(old, given, take);
+      if (left !== null && left.first <= left.last) {
+        throw corrupt(old.path, 0, "it goes on rotting");
+      }
+      if (last === closedAt) return;
+      // The next segment follows superseded entries. Emptied ones of no term stand in for them.
+      const index = Math.min(last + 1, closedAt);
+      take(emptiedRecord({ index, term: 0, timeMs: 0 }, closedAt - index + 1));
+    });
+    this.index.replaceRuns(number, written.runs.filter(({ term }) => term !== 0));
+    return encodeIndexFile(this.identity, { number, bytes: listed.bytes, records }, written);
   }
 
-  private open(
-    listed: SegmentFile | null,
-    act: (segment: Segment, path: string) => Damage | null,
+  /**
+   * Gives `take` the live entries in order, from the file or from `given`, up to the first ones that
+   * neither has. Those are the damage; else it is one without entries, or null for a sound file.
+   */
+  private walk(
+    old: Segment,
+    given: readonly Entry[],
+    take: (record: RecordFields) => void,
   ): Damage | null {
-    if (listed === null) return null;
-    const { disk, directory, identity } = this;
-    const segment = openSegment(disk, directory, listed, identity, "read");
+    const { number: segment, bytes } = this.listed;
+    const byIndex = new Map(given.map((entry) => [entry.index, entry]));
+    let first = this.first;
+    const reaches = (index: Index) => {
+      for (; first < index && byIndex.has(first); first += 1) take(recordOf(byIndex.get(first)!));
+      return first >= index;
+    };
+    let isSound = true;
+    for (const record of recordsIn(old, bytes, () => isSound = false)) {
+      if (!this.index.isLive(record, segment) || record.index < first) continue;
+      if (!reaches(record.index)) return { segment, first, last: record.index - 1, given };
+      take(record);
+      first += countOf(record);
+    }
+    return reaches(this.last + 1) && isSound ? null : { segment, first, last: this.last, given };
+  }
+
+  private open<T>(use: (old: Segment) => T): T {
+    const old = openSegment(this.disk, this.directory, this.listed, this.identity, "read");
     try {
-      return act(segment, joinPath(directory, segment.name));
+      return use(old);
     } finally {
-      segment.file.close();
+      old.file.close();
     }
   }
 }
 
-/**
- * The first damage of a closed segment of `bytes` bytes, up to the next live entry that can be
- * read; null where all can. `path` names the file in errors.
- */
-function findDamage(
-  segment: Segment,
-  path: string,
-  bytes: number,
-  index: LogIndex,
-): Damage | null {
-  const { number } = segment.header;
-  const runs = index.runs.filter((run) => run.segment === number);
-  const reader = new RecordReader(segment.file, path, segment.seed, bytes, WINDOW_BYTES);
-  let first = runs[0]?.first ?? 1;
-  let from: number | null = null;
-  for (let at = segment.headerEnd; at < bytes;) {
-    let record = reader.at(at);
-    if (record === null) {
-      from ??= at;
-      record = reader.find(at + 1);
-      if (record === null) break;
-    }
-    at = record.end;
-    if (!index.isLive(record, number)) continue;
-    if (from !== null) {
-      const last = record.index - 1;
-      const to = record.position;
-      return { segment: number, from, to, first, last, open: null, asOf: index.changes };
-    }
-    first = record.index + countOf(record);
-  }
-  if (from === null) return null;
-  const last = runs[runs.length - 1]?.last ?? 0;
-  return { segment: number, from, to: bytes, first, last, open: null, asOf: index.changes };
-}
-
-/**
- * Writes entries from `damage.first` on in their places, durably. Returns what is left, or null
- * where all are there. Throws `corrupt` where they do not fit: then they are other entries.
- */
-function mendDamage(
-  disk: Disk,
-  directory: string,
-  segment: Segment,
-  damage: Damage,
-  entries: readonly Entry[],
-  index: LogIndex,
-): Damage | null {
-  const path = joinPath(directory, segment.name);
-  const pieces = piecesOf(entries, damage, index);
-  const from = pieces[0]?.position ?? damage.from;
-  const first = damage.first + entries.length;
-  const complete = first > damage.last;
-  const bytes = pieces.reduce((sum, piece) => sum + bytesOf(piece), 0);
-  const left = damage.to - from - bytes;
-  if (left < 0) throw corrupt(path, from, "the entries of another replica do not fit there");
-  // Where the other replica has emptied commands, something is left that no marker may fit into.
-  const filling = complete && left < RECORD_HEADER_BYTES ? left : 0;
-  const writer = new RecordWriter().start(segment.seed, from, 0);
-  for (const piece of pieces) {
-    piece.position = writer.end;
-    const behind = piece === pieces[pieces.length - 1] ? filling : 0;
-    if (piece.entry === null) addEmptied(writer, piece, behind);
-    else {
-      const { index: at, term, kind, timeMs, data } = piece.entry;
-      writer.add(RecordKind.entry, kind, at, term, timeMs, data, behind);
-    }
-  }
-  const last = pieces[pieces.length - 1];
-  const open = last?.entry === null ? last : null;
-  const rest = complete ? null : { ...damage, from: writer.end, first, open };
-  if (complete && left > filling) {
-    writer.add(RecordKind.marker, 0, 0, 0, 0, new Uint8Array(left - RECORD_HEADER_BYTES));
-  }
-  const file = disk.open(path, "write");
-  try {
-    file.writeAt(from, writer.finish());
-    file.syncNow();
-  } finally {
-    file.close();
-  }
-  for (const piece of pieces) index.runOf(piece.first)?.moved(piece);
-  return rest;
-}
-
-/** What becomes one record: an entry, or emptied ones that follow each other. */
-interface Piece extends EmptiedRun {
-  count: number;
-  timeMs: number;
-  position: number | null;
-  readonly entry: Entry | null;
-}
-
-/** Emptied entries go on with the record before them, if that was written for this damage, too. */
-function piecesOf(entries: readonly Entry[], { open }: Damage, index: LogIndex): Piece[] {
-  const pieces: Piece[] = [];
-  let last = open as Piece | null;
-  for (const entry of entries) {
-    const { index: first, term, timeMs, kind } = entry;
-    const isEmptied = kind === EntryKind.emptied;
-    if (isEmptied && last?.entry === null && index.runOf(last.first) === index.runOf(first)) {
-      if (pieces.length === 0) pieces.push(last = { ...last });
-      last.count += 1;
-      last.timeMs = timeMs;
-      continue;
-    }
-    last = { first, count: 1, term, timeMs, position: null, entry: isEmptied ? null : entry };
-    pieces.push(last);
-  }
-  return pieces;
-}
-
-function bytesOf({ entry, count }: Piece): number {
-  return RECORD_HEADER_BYTES + (entry?.data.length ?? emptiedPayloadBytes(count));
+function recordOf({ index, term, kind, timeMs, data }: Entry): RecordFields {
+  return { kind: RecordKind.entry, entryKind: kind, index, term, timeMs, payload: data };
 }

@@ -7,10 +7,9 @@ import { unpack } from "../../base/msgpack.ts";
 import type { HardState, SnapshotMeta } from "../raft/types.ts";
 import { displayText } from "../../base/bytes.ts";
 import { corrupt } from "./corrupt_file.ts";
-import { countOf } from "./emptied_record.ts";
 import { RecordKind, RecordReader, type StoredRecord } from "./record.ts";
 import { type Segment, snapshotMeta } from "./segment.ts";
-import { type LogIndex, membershipIn } from "./segment_index.ts";
+import type { LogIndex } from "./segment_index.ts";
 import type { SyncMark } from "./sync_mark.ts";
 
 const SCAN_WINDOW_BYTES = 1024 * 1024;
@@ -86,11 +85,8 @@ export function replayRecords(
     const record = reader.at(at);
     if (record === null) throw corrupt(path, at, "the bytes there fail their checksum");
     at = record.end;
-    const count = countOf(record);
-    if (count > 0) {
-      const membership = membershipIn(record, path, record.position);
-      index.addEntry(segment.header.number, record, membership, record.position, at, path, count);
-    } else if (record.kind === RecordKind.hardState) hardState = hardStateIn(record);
+    index.addRecord(segment.header.number, record, path);
+    if (record.kind === RecordKind.hardState) hardState = hardStateIn(record);
     else if (record.kind === RecordKind.base && which === "newest") {
       index.setBase(baseIn(record, path));
     }

@@ -13,20 +13,15 @@ import type {
   Term,
 } from "../raft/types.ts";
 
-/** Bytes of a segment that cannot be read, and the live entries that were there. */
+/** Bytes of a segment that cannot be read, by the live entries that were there. */
 export interface Damage {
   /** Number of the segment. */
   readonly segment: number;
-  /** Bytes [from, to) of its file. */
-  readonly from: number;
-  readonly to: number;
-  /** Entries to be written again; none where `last` is below `first`. */
+  /** Entries that are missing; none where `last` is below `first`. */
   readonly first: Index;
   readonly last: Index;
-  /** Emptied entries that were written last, and that the next ones may belong to. */
-  readonly open: object | null;
-  /** State of the log's index that this was found with. */
-  readonly asOf: number;
+  /** Entries of the segment that other replicas gave before. */
+  readonly given: readonly Entry[];
 }
 
 /** A segment that holds entries. */
@@ -34,8 +29,6 @@ export interface SegmentStart {
   /** Its first entry. */
   readonly first: Index;
   readonly bytes: number;
-  /** A release has emptied superfluous commands before this entry; 0: none were. */
-  readonly emptiedBefore: Index;
 }
 
 /** The permanent identity of a group; stored in every file and part of every checksum. */
@@ -123,9 +116,9 @@ export interface LogStore {
    */
   findDamage(index: Index): Damage | null;
   /**
-   * Writes entries from `damage.first` on again, as another replica gave them: their terms must be
-   * {@link termAt} of their indexes. Returns what is still damaged in that segment, or null. Throws
-   * `corrupt` where they do not fit, or `disk_failed`.
+   * Takes entries from `damage.first` on, as another replica gave them: their terms must be
+   * {@link termAt} of their indexes. Returns what is still missing; null when the segment is whole
+   * again, or gone. Throws `disk_full` (call again later) or `disk_failed`.
    */
   mend(damage: Damage, entries: readonly Entry[]): Damage | null;
 

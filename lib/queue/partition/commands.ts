@@ -178,16 +178,6 @@ export function isPositionCommand(command: PartitionCommand): command is Positio
   return (positionKinds as readonly string[]).includes(command.kind);
 }
 
-/** The same for an entry's data. */
-export function holdsPosition(data: Uint8Array): boolean {
-  if (isBatch(data)) return false;
-  try {
-    return isPositionCommand(decodeCommand(data));
-  } catch {
-    return false;
-  }
-}
-
 /** A claim of earlier versions, which did not say when its group was made. */
 const UNDATED_CLAIM = 1;
 const undatedClaim = t.record({ group: t.name, generation: t.whole, member: t.token });

@@ -24,7 +24,6 @@ import {
   decodeCommand,
   decodeQuestion,
   descriptionAnswer,
-  holdsPosition,
   isBatch,
   isPositionCommand,
   type PartitionCommand,
@@ -207,10 +206,6 @@ export class PartitionMachine implements StateMachine {
         ? produceAnswer.encode(this.append(command, context))
         : this.run(decodeCommand(command, levelOf(context)), context)
     );
-  }
-
-  isSuperfluous(command: Uint8Array): boolean {
-    return holdsPosition(command);
   }
 
   /** An emptied position command. */

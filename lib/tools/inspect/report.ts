@@ -22,8 +22,7 @@ import {
   type SegmentInspection,
 } from "../../consensus/storage/inspect.ts";
 import { inspectJournal } from "../../consensus/storage/journal_view.ts";
-import { countOf } from "../../consensus/storage/emptied_record.ts";
-import { RecordKind, type StoredRecord } from "../../consensus/storage/record.ts";
+import { countOf, RecordKind, type StoredRecord } from "../../consensus/storage/record.ts";
 import { hardStateIn } from "../../consensus/storage/segment_scan.ts";
 import { checks, existingDataDirectory, faultLine } from "./deno_data_directory.ts";
 import { describeEntry } from "../../server/stored_commands.ts";

@@ -75,7 +75,7 @@ Deno.test("a leader that meets rot while another catches up repairs it and goes 
       false,
       true,
     ]);
-    // The next start scans the segment, whose index file is gone, and finds it sound.
+    // The new segment is durable.
     cluster.kill(leader, "power");
     cluster.restart(leader);
     await cluster.level();
@@ -316,6 +316,17 @@ Deno.test("a repair that has no room to close the newest segment waits for it", 
   all();
 });
 
+Deno.test("a leader that has no room for a repaired segment hands over, and repairs it later", async () => {
+  const { cluster, third, leader } = await lagging();
+  rot(leader, 100);
+  leader.disk.fill(4_000);
+  cluster.restart(third);
+  await cluster.until("the third has it all", () => cluster.machine(third).applied === 200);
+  assertEquals(cluster.replica(leader).repair.underWay, true);
+  leader.disk.setCapacity(null);
+  await cluster.until("it is whole", () => isWhole(cluster, leader));
+});
+
 Deno.test("a process that may open no more files reads closed segments later, and finds their rot", async () => {
   const { cluster, third, leader } = await lagging();
   cluster.restart(third);
@@ -434,7 +445,7 @@ Deno.test("damage without entries is mended later where the disk has no room for
   const cluster = new TestCluster(3);
   await put(cluster, 10);
   const { store, repair } = cluster.replica(await cluster.elected());
-  const damage = { segment: 1, from: 100, to: 200, first: 5, last: 4, open: null, asOf: 0 };
+  const damage = { segment: 1, first: 5, last: 4, given: [] };
   let [isRotten, isFull] = [true, true];
   const read = store.read.bind(store);
   store.read = (from, maxBytes) => {
@@ -443,7 +454,7 @@ Deno.test("damage without entries is mended later where the disk has no room for
   };
   store.findDamage = () => damage;
   store.mend = () => {
-    if (isFull) throw new TrilogError("disk_full", "Cannot write the index file: no space left");
+    if (isFull) throw new TrilogError("disk_full", "Cannot repair the segment: no space left");
     isRotten = false;
     return null;
   };

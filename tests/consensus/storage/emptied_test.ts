@@ -3,12 +3,20 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { type Entry, EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
+import {
+  emptiedRecord,
+  RecordKind,
+  type StoredRecord,
+} from "../../../lib/consensus/storage/record.ts";
+import { openSegment, recordsIn, rewriteSegment } from "../../../lib/consensus/storage/segment.ts";
+import { listSegments } from "../../../lib/consensus/storage/segment_chain.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { emptySegments } from "./emptying.ts";
 import {
   allEntries,
   change,
   command,
+  directory,
+  identity,
   isPosition,
   membershipOf,
   openLog,
@@ -34,10 +42,28 @@ function written(disk: JournalDisk): LogStore {
   return log;
 }
 
-/** The same after a release has emptied what lies before an entry. */
+/** The same after a release has emptied the positions before an entry in its closed segments. */
 function emptied(disk: JournalDisk, before: number): LogStore {
   written(disk).close();
-  emptySegments(disk, before);
+  for (const place of listSegments(disk, directory).slice(0, -1)) {
+    const old = openSegment(disk, directory, place, identity, "read");
+    const bytes = old.file.size();
+    const entries = [...recordsIn(old, bytes, () => {})]
+      .filter(({ kind }) => kind === RecordKind.entry);
+    const isGone = ({ index, payload }: StoredRecord) => index < before && isPosition(payload);
+    rewriteSegment(disk, directory, old, bytes, (add) => {
+      let count = 0;
+      for (const [at, entry] of entries.entries()) {
+        const next = entries[at + 1];
+        count = isGone(entry) ? count + 1 : 0;
+        if (count === 0) add(entry);
+        else if (next?.term !== entry.term || !isGone(next)) {
+          add(emptiedRecord({ ...entry, index: entry.index - count + 1 }, count));
+          count = 0;
+        }
+      }
+    });
+  }
   return openLog(disk, settings);
 }
 

@@ -2,10 +2,11 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
+import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
 import type { Entry } from "../../../lib/consensus/raft/types.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
-import { command, commands, openLog } from "./fixtures.ts";
+import { allEntries, command, commands, openLog } from "./fixtures.ts";
 import { type Fate, type Image, JournalDisk } from "./journal_disk.ts";
 
 const SEGMENT_BYTES = 900;
@@ -27,20 +28,10 @@ function written(disk: JournalDisk): LogStore {
   return log;
 }
 
-function everything(log: LogStore): Entry[] {
-  const entries: Entry[] = [];
-  for (let next = log.firstIndex(); next <= log.lastIndex();) {
-    const part = log.read(next, 200);
-    entries.push(...part);
-    next += part.length;
-  }
-  return entries;
-}
-
 const healthy = new JournalDisk();
 written(healthy);
 const sound = healthy.image();
-const expected = everything(openLog(new JournalDisk(sound), { segmentBytes: SEGMENT_BYTES }));
+const expected = allEntries(openLog(new JournalDisk(sound), { segmentBytes: SEGMENT_BYTES }));
 
 /** Repairs what a read of the whole log runs into; `give`: how many entries a peer gives at once. */
 function repairAll(log: LogStore, give: number): number {
@@ -63,6 +54,28 @@ function repairAll(log: LogStore, give: number): number {
   return repaired;
 }
 
+/** Opens a log that must be sound and hold these entries, with its index files and by a scan. */
+function reopened(image: Image, entries: readonly Entry[]): LogStore {
+  assertEquals(
+    verifyDirectory(new JournalDisk(image)).filter(({ file }) => file !== "identity"),
+    [],
+  );
+  const unindexed = new Map([...image].filter(([path]) => !path.endsWith(".index")));
+  const logs = [image, unindexed].map((files) => openLog(new JournalDisk(files)));
+  for (const log of logs) assertEquals(allEntries(log), entries);
+  return logs[0];
+}
+
+/** A log with zeros from byte 400 of its first segment on. */
+function damagedLog(bytes: number) {
+  const disk = new JournalDisk(sound);
+  const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
+  const file = disk.open(closedSegments(sound)[0], "write");
+  file.writeAt(400, new Uint8Array(bytes));
+  file.syncNow();
+  return { disk, log, file };
+}
+
 function closedSegments(image: Image): string[] {
   return [...image.keys()].filter((path) => path.endsWith(".segment")).sort().slice(0, -1);
 }
@@ -83,18 +96,17 @@ Deno.test("whatever stretch of a closed segment is damaged, its entries are ther
       disk.open(path, "write").writeAt(0, bytes);
       let damaged = true;
       try {
-        damaged = everything(log).length !== expected.length;
+        damaged = allEntries(log).length !== expected.length;
       } catch (thrown) {
         assert(thrown instanceof CorruptFileError);
       }
       const times = repairAll(log, random.pick([1, 3, 100]));
       repaired += Number(times > 0);
       assertEquals(times > 0, damaged);
-      assertEquals(everything(log), expected);
+      assertEquals(allEntries(log), expected);
       log.close();
       if (!damaged) continue;
-      const again = openLog(new JournalDisk(disk.image()), { segmentBytes: SEGMENT_BYTES });
-      assertEquals(everything(again), expected, "a scan finds the same");
+      const again = reopened(disk.image(), expected);
       assertEquals(again.recovered.hardState, { term: 4, vote: "r3", commit: 39 });
     }
   }
@@ -110,7 +122,7 @@ Deno.test("damage in the newest segment closes it, and neither term nor vote is 
   const [path] = [...disk.image().keys()].filter((name) => name.endsWith(".segment"));
   const size = disk.image().get(path)!.length;
   disk.open(path, "write").writeAt(size - 600, new Uint8Array(600));
-  assertThrows(() => everything(log), CorruptFileError);
+  assertThrows(() => allEntries(log), CorruptFileError);
   let damage = log.findDamage(9);
   assert(damage !== null);
   const all = [...commands(1, 5, 1), ...commands(6, 9, 7)];
@@ -118,57 +130,63 @@ Deno.test("damage in the newest segment closes it, and neither term nor vote is 
     const { first, last } = damage;
     damage = log.mend(damage, all.filter(({ index }) => index >= first && index <= last));
   }
-  assertEquals(everything(log), all);
+  assertEquals(allEntries(log), all);
   log.append(null, commands(10, 11, 7));
   log.close();
   const again = openLog(new JournalDisk(disk.image()));
   assertEquals(again.recovered.hardState, { term: 7, vote: "r2", commit: 3 });
-  assertEquals(everything(again).length, 11);
+  assertEquals(allEntries(again).length, 11);
 });
 
-Deno.test("entries of another length are refused, and a segment without its header is damage for good", () => {
-  const [path] = closedSegments(sound);
-  const disk = new JournalDisk(sound);
-  const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
-  disk.open(path, "write").writeAt(400, new Uint8Array(300));
+Deno.test("entries that are too long are refused, and a segment without its header is damage for good", () => {
+  const { log } = damagedLog(300);
   const damage = log.findDamage(1)!;
   const others = Array.from(
     { length: damage.last - damage.first + 1 },
     (_, at) => command(damage.first + at, log.termAt(damage.first + at)!, 999),
   );
   assertThrows(() => log.mend(damage, others), Error, "do not fit");
-  const other = new JournalDisk(sound);
-  const hidden = openLog(other, { segmentBytes: SEGMENT_BYTES });
-  other.open(path, "write").writeAt(20, new Uint8Array(60));
+  const { log: hidden, file } = damagedLog(0);
+  file.writeAt(20, new Uint8Array(60));
   assertThrows(() => hidden.findDamage(1), CorruptFileError);
 });
 
 Deno.test("entries that were replaced while a repair was under way are not written again", () => {
-  const [path] = closedSegments(sound);
-  const disk = new JournalDisk(sound);
-  const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
-  disk.open(path, "write").writeAt(400, new Uint8Array(300));
-  const damage = log.findDamage(1)!;
-  assert(damage.last > damage.first, "several entries are damaged");
-  const replaced = commands(damage.last, damage.last + 2, 9);
-  log.append({ term: 9, vote: null, commit: 0 }, replaced);
-  const wanted = expected.filter(({ index }) => index >= damage.first && index < damage.last);
-  let left = log.mend(damage, wanted);
-  while (left !== null) {
-    const { first, last } = left;
-    assert(last < damage.last, `entry ${last} was replaced and is asked for`);
-    left = log.mend(left, expected.filter(({ index }) => index >= first && index <= last));
+  for (let from = 1; from <= 12; from += 1) {
+    const { disk, log } = damagedLog(300);
+    let left = log.findDamage(1);
+    assert(left !== null && left.last > left.first, "several entries are damaged");
+    const replaced = commands(from, from + 2, 9);
+    log.append({ term: 9, vote: null, commit: 0 }, replaced);
+    for (left = log.mend(left, []); left !== null;) {
+      assert(left.last < from, `entry ${left.last} was replaced and is asked for`);
+      left = log.mend(left, expected.slice(left.first - 1, left.last));
+    }
+    const all = [...expected.slice(0, from - 1), ...replaced];
+    assertEquals(allEntries(log), all);
+    const image = new Map(disk.imageAfter(disk.count, { kind: "lost" }));
+    image.delete(closedSegments(sound)[0].replace(/-.*/, ".index"));
+    reopened(image, all);
+    reopened(disk.image(), all);
   }
-  const kept = expected.filter(({ index }) => index < damage.last);
-  assertEquals(everything(log), [...kept, ...replaced]);
+});
+
+Deno.test("a segment is repaired again and again, and not without room for it", () => {
+  const { disk, log } = damagedLog(200);
+  for (let round = 0; round < 3; round += 1) {
+    disk.capacityBytes = disk.usedBytes + 300;
+    const before = disk.count;
+    assertThrows(() => repairAll(log, 100), Error, "no space left");
+    assertEquals(disk.count, before);
+    disk.capacityBytes = Infinity;
+    repairAll(log, 2);
+    reopened(disk.image(), expected);
+    disk.open(closedSegments(sound)[0], "write").writeAt(400, new Uint8Array(100));
+  }
 });
 
 Deno.test("a crash anywhere in a repair leaves damage that is repaired again, or none", () => {
-  const [path] = closedSegments(sound);
-  const damaged = new JournalDisk(sound);
-  damaged.open(path, "write").writeAt(400, new Uint8Array(200));
-  const disk = new JournalDisk(damaged.image());
-  const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
+  const { disk, log } = damagedLog(200);
   const begun = disk.count;
   repairAll(log, 3);
   assert(disk.count > begun + 3, `${disk.count - begun} changes`);
@@ -179,7 +197,7 @@ Deno.test("a crash anywhere in a repair leaves damage that is repaired again, or
         segmentBytes: SEGMENT_BYTES,
       });
       repairAll(again, 100);
-      assertEquals(everything(again), expected, `${fate.kind} after ${count - begun} changes`);
+      assertEquals(allEntries(again), expected, `${fate.kind} after ${count - begun} changes`);
       again.close();
     }
   }

@@ -4,8 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
-  encodeCommand,
-  holdsPosition,
+  isPositionCommand,
   type PartitionCommand,
   summaryAnswer,
 } from "../../../lib/queue/partition/commands.ts";
@@ -198,14 +197,13 @@ Deno.test("only commands that a summary makes up for may be emptied", () => {
   const machine = new PartitionMachine();
   const random = new Prng(1);
   for (let round = 0; round < 100; round += 1) {
-    assert(holdsPosition(encodeCommand(randomPosition(random, 9))));
+    assert(isPositionCommand(randomPosition(random, 9)));
   }
   for (const command of [{ kind: "trim", index: 1 }, { kind: "stamp" }] as const) {
-    assertEquals(holdsPosition(encodeCommand(command)), false);
+    assertEquals(isPositionCommand(command), false);
   }
-  assertEquals(holdsPosition(encodeCommand({ kind: "advance", offset: 3 })), false);
-  assertEquals(holdsPosition(encodeCommand(summaryOf(machine, 1)[0])), false);
-  assertEquals([batchOf(2), new Uint8Array(0)].map(holdsPosition), [false, false]);
+  assertEquals(isPositionCommand({ kind: "advance", offset: 3 }), false);
+  assertEquals(isPositionCommand(summaryOf(machine, 1)[0]), false);
 });
 
 Deno.test("a snapshot of a version without summaries is restored, and the next summary counts", () => {
