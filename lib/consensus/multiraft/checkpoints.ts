@@ -29,7 +29,7 @@ import { levelOf } from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Index, LogId, SnapshotMeta } from "../raft/types.ts";
 import { isDiskFull } from "../storage/disk.ts";
-import type { LogStore, SnapshotReader } from "../storage/store.ts";
+import type { LogStore } from "../storage/store.ts";
 import { SnapshotTask } from "./snapshot_task.ts";
 import type { StateMachine } from "./state_machine.ts";
 import { frozenState, restoreState } from "./state_stream.ts";
@@ -65,9 +65,6 @@ export interface CheckpointOptions {
  * as long as their log does, and take at most an eighth of its space.
  */
 const LOG_PER_STATE: Readonly<Record<Compaction, number>> = { previous: 0.5, manual: 8 };
-
-/** What is read of a stored state at a time. */
-const READ_BYTES = 256 * 1024;
 
 export class Checkpoints {
   private readonly store: LogStore;
@@ -168,18 +165,16 @@ export class Checkpoints {
   }
 
   private restoreAt(meta: SnapshotMeta, machine: StateMachine): void {
-    const reader = this.store.openSnapshot(meta.last.index);
+    using reader = this.store.openSnapshot(meta.last.index);
     if (reader === null) {
       throw new TrilogError("corrupt", `Cannot restore snapshot ${meta.last.index}: it is missing`);
     }
     try {
-      restoreState(machine, partsOf(reader));
+      restoreState(machine, reader.parts());
     } catch (thrown) {
       // It was stored whole by a machine whose state was wrong: the log gives the right one.
       if (!(thrown instanceof TrilogError) || thrown.code !== "malformed") throw thrown;
       throw new TrilogError("corrupt", thrown.message, { cause: thrown });
-    } finally {
-      reader.close();
     }
     this.last = { index: meta.last.index, bytes: reader.size };
     this.due = this.due.filter((start) => start > meta.last.index + 1);
@@ -387,10 +382,6 @@ export class Checkpoints {
     const needed = Math.max(this.store.firstIndex() - 1, this.notedBase?.index ?? 0);
     return this.list().find((meta) => meta.last.index >= needed) ?? null;
   }
-}
-
-function* partsOf(reader: SnapshotReader): Generator<Uint8Array, void, void> {
-  for (let at = 0; at < reader.size; at += READ_BYTES) yield reader.read(at, READ_BYTES);
 }
 
 function isCorrupt(error: unknown): error is TrilogError {

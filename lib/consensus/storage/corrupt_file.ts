@@ -36,3 +36,41 @@ export function corrupt(
 ): CorruptFileError {
   return new CorruptFileError(file, offset, state, cause);
 }
+
+/** Something that is not what was written. */
+export interface Fault {
+  /** Path relative to the data directory. */
+  readonly file: string;
+  /** Byte where it begins; null where the fault has no place inside the file. */
+  readonly offset: number | null;
+  readonly problem: string;
+  /** Nothing that counts is lost: the next start creates the file again. */
+  readonly harmless: boolean;
+}
+
+/** The error of a file as a fault; `file` is named where the error names none. Others are thrown. */
+export function faultOf(thrown: unknown, file: string, harmless = false): Fault {
+  if (!(thrown instanceof TrilogError)) throw thrown;
+  const place = thrown instanceof CorruptFileError ? thrown : { file, offset: null };
+  return { file: place.file, offset: place.offset, problem: thrown.message, harmless };
+}
+
+export function isSameFault(left: Fault, right: Fault): boolean {
+  return left.file === right.file && left.offset === right.offset && left.problem === right.problem;
+}
+
+/** Runs `look`; an error of a file becomes a fault, which is listed once, and null. */
+export function noting<T>(
+  faults: Fault[],
+  file: string,
+  look: () => T,
+  harmless = false,
+): T | null {
+  try {
+    return look();
+  } catch (thrown) {
+    const fault = faultOf(thrown, file, harmless);
+    if (!faults.some((known) => isSameFault(known, fault))) faults.push(fault);
+    return null;
+  }
+}

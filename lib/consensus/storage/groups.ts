@@ -4,7 +4,7 @@ import type { Disk } from "./disk.ts";
 import { groupDirectory, groupNumbers } from "./layout.ts";
 import { corrupt, CorruptFileError } from "./corrupt_file.ts";
 import { listSegments } from "./segment_chain.ts";
-import { openSegment } from "./segment.ts";
+import { readHead } from "./segment.ts";
 import type { GroupIdentity } from "./store.ts";
 
 export interface GroupDirectory {
@@ -35,9 +35,7 @@ function identityOf(disk: Disk, directory: string): GroupIdentity | null {
   let fault: unknown = null;
   for (const place of places) {
     try {
-      const { file, header } = openSegment(disk, directory, place, null, "read");
-      file.close();
-      const { cluster, group, replica } = header;
+      const { cluster, group, replica } = readHead(disk, directory, place, null).header;
       return { cluster, group, replica: replica ?? undefined };
     } catch (thrown) {
       fault ??= thrown;

@@ -27,7 +27,7 @@ import type { StoredGroup } from "./groups.ts";
 import { groupDirectory, joinPath, segmentName } from "./layout.ts";
 import { CorruptFileError } from "./corrupt_file.ts";
 import { Reserve } from "./reserve.ts";
-import { openSegment, type SegmentPlace } from "./segment.ts";
+import { readHead, type SegmentPlace } from "./segment.ts";
 import { listSegments } from "./segment_chain.ts";
 import type { GroupIdentity } from "./store.ts";
 import { readSyncMark, SyncMarkFile } from "./sync_mark.ts";
@@ -175,8 +175,7 @@ class ReplayedSegment {
   }
 
   private namedIdentity(): GroupIdentity {
-    const { file, header } = openSegment(this.disk, this.directory, this.place, null, "read");
-    file.close();
+    const { header } = readHead(this.disk, this.directory, this.place, null);
     return { cluster: header.cluster, group: header.group };
   }
 

@@ -39,9 +39,7 @@ import {
   SYNC_MARK_FILE,
 } from "./layout.ts";
 import { setUint64 } from "./record.ts";
-import { openSnapshotFile } from "./snapshot_files.ts";
-import { BLOCK_BYTES } from "./snapshot_format.ts";
-import type { SnapshotReader } from "./store.ts";
+import { BLOCK_BYTES, openSnapshotFile } from "./snapshot_format.ts";
 
 /** Who opened a directory: the last start of a replica. */
 interface Start {
@@ -139,14 +137,6 @@ function checkNewestSnapshot(
 ): void {
   const last = disk.list(directory).flatMap((name) => parseSnapshotName(name) ?? []).at(-1);
   if (identity === null || last === undefined) return;
-  const reader = openSnapshotFile(disk, directory, identity, last);
-  try {
-    requireKnownState(blocksOf(reader));
-  } finally {
-    reader.close();
-  }
-}
-
-function* blocksOf(reader: SnapshotReader): Generator<Uint8Array, void, void> {
-  for (let at = 0; at < reader.size; at += BLOCK_BYTES) yield reader.read(at, BLOCK_BYTES);
+  using reader = openSnapshotFile(disk, directory, identity, last);
+  requireKnownState(reader.parts(BLOCK_BYTES));
 }

@@ -76,20 +76,15 @@ async function copySnapshot(
   membership: Membership,
   pause: () => Promise<void>,
 ): Promise<void> {
-  const reader = from.openSnapshot(index)!;
+  using reader = from.openSnapshot(index)!;
+  const writer = to.beginSnapshot({ ...reader.meta, membership });
   try {
-    const writer = to.beginSnapshot({ ...reader.meta, membership });
-    try {
-      for (let at = 0; at < reader.size; at += PART_BYTES) {
-        writer.write(reader.read(at, Math.min(PART_BYTES, reader.size - at)));
-        await pause();
-      }
-      writer.commit();
-    } catch (thrown) {
-      writer.abort();
-      throw thrown;
+    for (const part of reader.parts(PART_BYTES)) {
+      writer.write(part);
+      await pause();
     }
+    writer.commit();
   } finally {
-    reader.close();
+    writer.abort();
   }
 }

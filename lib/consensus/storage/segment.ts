@@ -7,7 +7,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { type Codec, flag, grown, nullable, record, text, whole } from "../../base/codec.ts";
-import { EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
+import { displayText, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { isNewer } from "../../base/levels.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
@@ -116,6 +116,12 @@ export function addHardState(writer: RecordWriter, state: HardState): void {
   writer.add(RecordKind.hardState, voted, state.commit, state.term, 0, vote);
 }
 
+/** Term, vote and commit of a hard state's record. */
+export function hardStateIn(record: StoredRecord): HardState {
+  const vote = record.entryKind === 1 ? displayText(record.payload) : null;
+  return { term: record.term, vote, commit: record.index };
+}
+
 /** Nearly every write has a hard state, for its commit index, and there are few replicas to vote for. */
 const votes = new Map<string, Uint8Array>();
 const MOST_VOTES = 256;
@@ -131,6 +137,11 @@ export function addBase(writer: RecordWriter, base: SnapshotMeta): void {
   writer.add(RecordKind.base, 0, last.index, last.term, timeMs, pack(snapshotMeta.encode(base)));
 }
 
+/** The snapshot that a base record names. */
+export function baseIn(record: StoredRecord, path: string): SnapshotMeta {
+  return snapshotMeta.decode(unpack(record.payload), `${path} at ${record.position}`);
+}
+
 /** A segment file, as its name says. */
 export interface SegmentPlace {
   readonly number: number;
@@ -143,16 +154,20 @@ export interface SegmentFile extends SegmentPlace {
   bytes: number;
 }
 
-/** An open segment and how to read it. */
-export interface Segment {
+/** A segment, and how to read it. */
+export interface SegmentHead {
   readonly path: string;
-  readonly file: DiskFile;
   readonly seed: number;
   readonly header: SegmentHeader;
   /** Where the header record ends. */
   readonly headerEnd: number;
   /** Bytes that were synced before the file got its name. */
   readonly initialBytes: number;
+}
+
+/** The same with its open file. */
+export interface Segment extends SegmentHead {
+  readonly file: DiskFile;
 }
 
 /** Shared by all logs of the process: a segment is made within one call. */
@@ -302,7 +317,7 @@ class FileHead implements ReadableFile {
 }
 
 /**
- * Opens a segment and reads its header. `expected`: the group it must belong to; null: any
+ * Opens a segment for reading, with its header. `expected`: the group it must belong to; null: any
  * (for inspection). Throws `corrupt` or `unsupported_version`.
  */
 export function openSegment(
@@ -310,10 +325,9 @@ export function openSegment(
   directory: string,
   place: SegmentPlace,
   expected: GroupIdentity | null,
-  mode: "read" | "write",
 ): Segment {
   const name = joinPath(directory, segmentName(place.number, place.first));
-  const file = disk.open(name, mode);
+  const file = disk.open(name, "read");
   try {
     const head = new FileHead(file);
     const start = new Uint8Array(PREAMBLE_BYTES);
@@ -329,6 +343,21 @@ export function openSegment(
   } catch (thrown) {
     file.close();
     throw thrown;
+  }
+}
+
+/** The same for a look at the header alone; `sizeBytes` is the length of the file. */
+export function readHead(
+  disk: Disk,
+  directory: string,
+  place: SegmentPlace,
+  expected: GroupIdentity | null,
+): SegmentHead & { readonly sizeBytes: number } {
+  const { file, ...head } = openSegment(disk, directory, place, expected);
+  try {
+    return { ...head, sizeBytes: file.size() };
+  } finally {
+    file.close();
   }
 }
 

@@ -13,6 +13,7 @@ import { firstPlace } from "../../base/binary_search.ts";
 import { binary, list, record as fields, text, whole } from "../../base/codec.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { isNewer } from "../../base/levels.ts";
+import type { Logger } from "../../base/logger.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
 import { decodeMembership, membershipFromWire, membershipToWire } from "../raft/membership.ts";
 import {
@@ -25,11 +26,12 @@ import {
   type Term,
   type TermRun,
 } from "../raft/types.ts";
-import type { Disk } from "./disk.ts";
+import { type Disk, withFile } from "./disk.ts";
 import { encodeChecked, Magic, readChecked } from "./file_format.ts";
 import { indexName, joinPath } from "./layout.ts";
 import { corrupt } from "./corrupt_file.ts";
 import { checksumSeed, countOf, type StoredRecord } from "./record.ts";
+import type { NewSegment } from "./segment.ts";
 import type { GroupIdentity } from "./store.ts";
 
 const POINT_SPACING_BYTES = 16 * 1024;
@@ -241,6 +243,16 @@ export class LogIndex {
   }
 }
 
+/** The header of the segment `number`, in which the log goes on as `index` has it. */
+export function headerAfter(
+  index: LogIndex,
+  fields: GroupIdentity & Pick<NewSegment, "number" | "previousBytes" | "reset" | "hardState">,
+): NewSegment {
+  const { base, baseMembership, lastTimeMs } = index;
+  const membership = index.currentMembership();
+  return { ...fields, first: index.lastIndex + 1, base, baseMembership, membership, lastTimeMs };
+}
+
 /** The membership that an entry's record carries, or null; `name` is its file, for the error. */
 function membershipIn(entry: StoredRecord, name: string): Membership | null {
   if (entry.entryKind !== EntryKind.membership) return null;
@@ -257,14 +269,13 @@ export function membershipOf(entry: Entry): Membership | null {
   return entry.kind === EntryKind.membership ? decodeMembership(entry.data) : null;
 }
 
-const runCodec = fields<{
-  term: number;
-  first: number;
-  last: number;
-  end: number;
-  points: Uint8Array;
-  memberships: readonly IndexedMembership[];
-}>({
+/** A run as an index file has it. */
+interface StoredRun extends Pick<Run, "term" | "first" | "last" | "end"> {
+  readonly points: Uint8Array;
+  readonly memberships: readonly IndexedMembership[];
+}
+
+const runCodec = fields<StoredRun>({
   term: whole,
   first: whole,
   last: whole,
@@ -277,23 +288,7 @@ const runCodec = fields<{
 });
 
 /** Content of an index file: it takes the place of reading a closed segment. */
-interface IndexFile {
-  readonly cluster: string;
-  readonly group: string;
-  readonly number: number;
-  readonly bytes: number;
-  readonly records: number;
-  readonly runs: readonly {
-    readonly term: number;
-    readonly first: number;
-    readonly last: number;
-    readonly end: number;
-    readonly points: Uint8Array;
-    readonly memberships: readonly IndexedMembership[];
-  }[];
-}
-
-const indexFileCodec = fields<IndexFile>({
+const indexFileCodec = fields({
   cluster: text,
   group: text,
   number: whole,
@@ -313,35 +308,28 @@ export function encodeIndexFile(
   index: LogIndex,
 ): Uint8Array {
   const { cluster, group } = identity;
-  const runs = index.runsOf(segment.number).map((run) => ({
-    term: run.term,
-    first: run.first,
-    last: run.last,
-    end: run.end,
-    points: packPoints(run),
-    memberships: run.memberships,
-  }));
+  const runs = index.runsOf(segment.number).map((run) => ({ ...run, points: packPoints(run) }));
   const payload = pack(indexFileCodec.encode({ cluster, group, ...segment, runs }));
   return encodeChecked(Magic.index, indexSeed(identity, segment.number), payload);
 }
 
 /**
- * Writes an index file. It is not synced: damage is found by its checksum and costs a scan.
- * Throws like any write; the caller may ignore a full disk.
+ * Writes an index file. It is not synced: damage is found by its checksum and costs a scan, as does
+ * a failure of this write.
  */
 export function writeIndexFile(
   disk: Disk,
   directory: string,
-  number: number,
+  segment: number,
   bytes: Uint8Array,
+  logger: Logger,
 ): void {
-  const path = joinPath(directory, indexName(number));
-  disk.remove(path);
-  const file = disk.open(path, "create");
+  const path = joinPath(directory, indexName(segment));
   try {
-    file.writeAt(0, bytes);
-  } finally {
-    file.close();
+    disk.remove(path);
+    withFile(disk, path, "create", (file) => file.writeAt(0, bytes));
+  } catch (thrown) {
+    logger.warn("no index file for a segment", { segment, error: String(thrown) });
   }
 }
 
@@ -352,14 +340,14 @@ export function readIndexFile(
   identity: GroupIdentity,
   number: number,
   bytes: number,
-): { readonly runs: Run[]; readonly records: number } | null {
+): Run[] | null {
   const path = joinPath(directory, indexName(number));
   if (!disk.exists(path)) return null;
   try {
     const payload = readChecked(disk, path, Magic.index, indexSeed(identity, number));
     const content = indexFileCodec.decode(unpack(payload), path);
     if (content.number !== number || content.bytes !== bytes) return null;
-    return { runs: content.runs.map((item) => unpackRun(number, item)), records: content.records };
+    return content.runs.map((item) => unpackRun(number, item));
   } catch {
     return null;
   }
@@ -375,7 +363,7 @@ function packPoints(run: Run): Uint8Array {
   return bytes;
 }
 
-function unpackRun(segment: number, item: IndexFile["runs"][number]): Run {
+function unpackRun(segment: number, item: StoredRun): Run {
   const run = new Run(segment, item.term, item.first);
   run.last = item.last;
   run.end = item.end;

@@ -1,6 +1,6 @@
 /**
  * The log of one group in segment files: see segment.ts and record.ts for the format, and
- * recovery.ts for the way back. One `append` is one write; a record says how far its segment was
+ * recovery_plan.ts for the way back. One `append` is one write; a record says how far its segment was
  * known to be synced; a closed segment was synced before its successor got its name.
  *
  * A full disk: entries are refused while `reserve` cannot be kept. Term and vote, the base and a
@@ -21,10 +21,16 @@ import { type Disk, isDiskFull } from "./disk.ts";
 import { GroupCommit } from "./group_commit.ts";
 import { indexName, joinPath, segmentName } from "./layout.ts";
 import { RECORD_HEADER_BYTES, RecordKind, RecordWriter } from "./record.ts";
-import { type RecoveredLog, recoveredState, recoverLog } from "./recovery.ts";
+import { type RecoveredLog, recoverLog } from "./recovery.ts";
 import { Reserve } from "./reserve.ts";
 import { addBase, addHardState, createSegment, type Segment, type SegmentFile } from "./segment.ts";
-import { encodeIndexFile, type LogIndex, membershipOf, writeIndexFile } from "./segment_index.ts";
+import {
+  encodeIndexFile,
+  headerAfter,
+  LogIndex,
+  membershipOf,
+  writeIndexFile,
+} from "./segment_index.ts";
 import { SegmentRepair } from "./segment_repair.ts";
 import { SegmentFiles } from "./segment_reader.ts";
 import { SegmentSize } from "./segment_size.ts";
@@ -36,7 +42,6 @@ import type {
   LogStore,
   OpenOptions,
   RecoveredState,
-  RecoveryReport,
   SegmentStart,
   SnapshotReader,
   SnapshotWriter,
@@ -51,10 +56,10 @@ export interface SegmentLogOptions extends OpenOptions {
  * on files of a newer trilog, `disk_full` or `disk_failed`.
  */
 export function openSegmentLog(disk: Disk, options: SegmentLogOptions): LogStore {
-  const snapshots = new SnapshotFiles(disk, options.directory, options.identity);
+  const { logger = silentLogger } = options;
   const reserve = new Reserve(disk, options.directory, options.spareBytes);
-  const recovered = reserve.use(() => recoverLog(disk, options, snapshots, options.logger));
-  return new SegmentLog(disk, options, snapshots, reserve, recovered);
+  const recovered = reserve.use(() => recoverLog(disk, options, logger));
+  return new SegmentLog(disk, options, logger, reserve, recovered);
 }
 
 /** Shared by all logs of the process: a write begins and ends within one call. */
@@ -73,10 +78,9 @@ interface Active {
 class SegmentLog implements LogStore {
   readonly identity: GroupIdentity;
   readonly recovered: RecoveredState;
-  readonly report: RecoveryReport;
   readonly segmentSize: SegmentSize;
   private readonly age = new SegmentAge(() => this.readFirstStamp());
-  private readonly logger: Logger;
+  private readonly snapshotFiles: SnapshotFiles;
   private readonly commit = new GroupCommit(() => this.flush());
   private readonly index: LogIndex;
   private readonly files: SegmentFiles;
@@ -89,17 +93,15 @@ class SegmentLog implements LogStore {
   constructor(
     private readonly disk: Disk,
     private readonly options: SegmentLogOptions,
-    private readonly snapshotFiles: SnapshotFiles,
+    private readonly logger: Logger,
     private readonly reserve: Reserve,
     recovered: RecoveredLog,
   ) {
     this.identity = options.identity;
-    this.logger = options.logger ?? silentLogger;
     this.index = recovered.index;
     this.starts = new SegmentStarts(this.index);
     this.segments = recovered.segments;
     this.hardState = recovered.hardState;
-    this.report = recovered.report;
     const listed = this.segments[this.segments.length - 1];
     const { active: segment, records } = recovered;
     this.active = { segment, listed, synced: listed.bytes, records };
@@ -107,7 +109,17 @@ class SegmentLog implements LogStore {
     const { directory, identity } = options;
     this.syncMark = new SyncMarkFile(disk, directory, identity);
     this.files = new SegmentFiles(disk, directory, identity);
-    this.recovered = recoveredState(this.index, this.hardState);
+    this.snapshotFiles = new SnapshotFiles(disk, directory, identity, recovered.snapshots);
+    const { index, hardState } = recovered;
+    this.recovered = {
+      hardState,
+      snapshot: index.base,
+      last: index.lastId(),
+      termRuns: index.termRuns(),
+      lastTimeMs: index.lastTimeMs,
+      memberships: index.memberships(),
+      baseMembership: index.baseMembership,
+    };
     this.reserve.tryRestore();
     this.mark();
   }
@@ -239,21 +251,18 @@ class SegmentLog implements LogStore {
     const { segment, listed } = this.active;
     this.orPoison(() => segment.file.syncNow());
     this.active.synced = listed.bytes;
-    const base = reset?.base ?? this.index.base;
-    const created = this.orPoison(() =>
-      createSegment(this.disk, this.options.directory, {
-        ...this.identity,
-        number: listed.number + 1,
-        first: reset === null ? this.index.lastIndex + 1 : reset.base.last.index + 1,
-        previousBytes: listed.bytes,
-        reset: reset !== null,
-        hardState: reset?.hardState ?? this.hardState,
-        base,
-        baseMembership: base?.membership ?? this.index.baseMembership,
-        membership: reset?.base.membership ?? this.index.currentMembership(),
-        lastTimeMs: reset?.base.timeMs ?? this.index.lastTimeMs,
-      })
-    );
+    const base = reset?.base;
+    const from = base
+      ? new LogIndex(base.last.index, base, base.membership, base.timeMs)
+      : this.index;
+    const header = headerAfter(from, {
+      ...this.identity,
+      number: listed.number + 1,
+      previousBytes: listed.bytes,
+      reset: reset !== null,
+      hardState: reset?.hardState ?? this.hardState,
+    });
+    const created = this.orPoison(() => createSegment(this.disk, this.options.directory, header));
     if (reset === null) this.closeActive();
     else segment.file.close();
     const { header: { number, first }, initialBytes: bytes } = created;
@@ -272,13 +281,8 @@ class SegmentLog implements LogStore {
     this.writeIndex(number, encodeIndexFile(this.identity, { number, bytes, records }, this.index));
   }
 
-  /** Writes the index file of a closed segment; a full disk only costs a later scan. */
   private writeIndex(number: number, content: Uint8Array): void {
-    try {
-      writeIndexFile(this.disk, this.options.directory, number, content);
-    } catch (thrown) {
-      this.logger.warn("no index file for a segment", { segment: number, error: String(thrown) });
-    }
+    writeIndexFile(this.disk, this.options.directory, number, content, this.logger);
   }
 
   sync(): Promise<void> {

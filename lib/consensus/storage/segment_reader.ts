@@ -60,13 +60,13 @@ export class SegmentFiles {
     private readonly identity: GroupIdentity,
   ) {}
 
-  /** See `LogStore.read`; `segments` are numbered without gaps, `active` is the last. */
+  /** See `LogStore.read`; `segments` are numbered without gaps, `active` is the last, if it is open. */
   read(
     index: LogIndex,
     segments: readonly SegmentFile[],
     from: Index,
     maxBytes: number,
-    active: Segment,
+    active?: Segment,
   ): Entry[] {
     const gathering: Gathering = { entries: [], bytes: 0, maxBytes };
     let run = index.runOf(from);
@@ -74,7 +74,7 @@ export class SegmentFiles {
     while (run !== null) {
       const { segment: number } = run;
       const segment = () =>
-        number === active.header.number
+        number === active?.header.number
           ? active
           : this.segment(segments[number - segments[0].number]);
       if (!this.readRunAsFarAsPossible(segment, run, next, gathering)) break;
@@ -138,7 +138,7 @@ export class SegmentFiles {
       return known;
     }
     const { disk, directory, identity } = this;
-    const segment = openSegment(disk, directory, { number, first }, identity, "read");
+    const segment = openSegment(disk, directory, { number, first }, identity);
     this.open.set(number, segment);
     if (this.open.size > OPEN_FILES) this.forget(this.open.keys().next().value!);
     return segment;

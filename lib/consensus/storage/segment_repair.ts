@@ -125,7 +125,7 @@ export class SegmentRepair {
   }
 
   private open<T>(use: (old: Segment) => T): T {
-    const old = openSegment(this.disk, this.directory, this.listed, this.identity, "read");
+    const old = openSegment(this.disk, this.directory, this.listed, this.identity);
     try {
       return use(old);
     } finally {

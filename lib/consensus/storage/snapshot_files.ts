@@ -7,8 +7,8 @@
 
 import type { Index, LogId, SnapshotMeta } from "../raft/types.ts";
 import type { Disk } from "./disk.ts";
-import { joinPath, parseSnapshotName, snapshotName, TEMPORARY_SUFFIX } from "./layout.ts";
-import { readSnapshotFile, sameId, snapshotSeed } from "./snapshot_format.ts";
+import { joinPath, snapshotName, TEMPORARY_SUFFIX } from "./layout.ts";
+import { openSnapshotFile, sameId, snapshotSeed } from "./snapshot_format.ts";
 import { SnapshotFileWriter } from "./snapshot_writer.ts";
 import type { GroupIdentity, SnapshotReader, SnapshotWriter } from "./store.ts";
 
@@ -16,35 +16,15 @@ import type { GroupIdentity, SnapshotReader, SnapshotWriter } from "./store.ts";
 const CUT_BYTES = 16 * 1024 * 1024;
 
 export class SnapshotFiles {
-  private metas: SnapshotMeta[] = [];
   private writers = 0;
 
   constructor(
     private readonly disk: Disk,
     private readonly directory: string,
     private readonly identity: GroupIdentity,
+    /** Ascending by index. */
+    private metas: readonly SnapshotMeta[],
   ) {}
-
-  /**
-   * Reads the metas of all stored snapshots. Returns what is wrong with those that cannot be
-   * used; they are not listed and not removed.
-   */
-  load(names: readonly string[]): { readonly last: LogId; readonly fault: unknown }[] {
-    const faults: { last: LogId; fault: unknown }[] = [];
-    this.metas = [];
-    for (const name of names) {
-      const last = parseSnapshotName(name);
-      if (last === null) continue;
-      try {
-        const reader = openSnapshotFile(this.disk, this.directory, this.identity, last);
-        this.metas.push(reader.meta);
-        reader.close();
-      } catch (fault) {
-        faults.push({ last, fault });
-      }
-    }
-    return faults;
-  }
 
   list(): readonly SnapshotMeta[] {
     return this.metas;
@@ -115,22 +95,5 @@ export class SnapshotFiles {
       this.metas = [...this.metas.filter((item) => !sameId(item.last, meta.last)), meta]
         .sort((left, right) => left.last.index - right.last.index);
     });
-  }
-}
-
-/** Opens a stored snapshot; throws `corrupt` where its start or end is not what was written. */
-export function openSnapshotFile(
-  disk: Disk,
-  directory: string,
-  identity: GroupIdentity,
-  last: LogId,
-): SnapshotReader {
-  const path = joinPath(directory, snapshotName(last));
-  const file = disk.open(path, "read");
-  try {
-    return readSnapshotFile(file, path, snapshotSeed(identity, last), last);
-  } catch (thrown) {
-    file.close();
-    throw thrown;
   }
 }

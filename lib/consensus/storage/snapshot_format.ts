@@ -15,7 +15,8 @@ import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES, viewOf } from "../../base/bytes.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
 import type { LogId, SnapshotMeta } from "../raft/types.ts";
-import type { DiskFile } from "./disk.ts";
+import type { Disk, DiskFile } from "./disk.ts";
+import { joinPath, snapshotName } from "./layout.ts";
 import { checkPreamble, Magic, preamble, PREAMBLE_BYTES } from "./file_format.ts";
 import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
 import { checksumSeed } from "./record.ts";
@@ -37,6 +38,23 @@ export function blockChecksum(block: Uint8Array, seed: number, number: number): 
 
 export function sameId(left: LogId, right: LogId): boolean {
   return left.index === right.index && left.term === right.term;
+}
+
+/** Opens a stored snapshot; throws `corrupt` where its start or end is not what was written. */
+export function openSnapshotFile(
+  disk: Disk,
+  directory: string,
+  identity: GroupIdentity,
+  last: LogId,
+): SnapshotReader {
+  const path = joinPath(directory, snapshotName(last));
+  const file = disk.open(path, "read");
+  try {
+    return readSnapshotFile(file, path, snapshotSeed(identity, last), last);
+  } catch (thrown) {
+    file.close();
+    throw thrown;
+  }
 }
 
 export function encodeStart(meta: SnapshotMeta, seed: number): Uint8Array {
@@ -134,6 +152,14 @@ class SnapshotFileReader implements SnapshotReader {
       at += part.length;
     }
     return result;
+  }
+
+  *parts(bytes = 4 * BLOCK_BYTES): Generator<Uint8Array, void, void> {
+    for (let at = 0; at < this.size; at += bytes) yield this.read(at, bytes);
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
   }
 
   close(): void {

@@ -48,15 +48,6 @@ export interface GroupIdentity {
 /** What a log was opened with. `applied` is left to the replica, which has the machine. */
 export type RecoveredState = Omit<InitialState, "applied">;
 
-/** What recovery found and did, for the node's log and for `trilog verify`. */
-export interface RecoveryReport {
-  readonly segments: number;
-  readonly records: number;
-  /** Bytes at the end that never became durable and were set aside. */
-  readonly bytesSetAside: number;
-  readonly notes: readonly string[];
-}
-
 /**
  * Rot: bytes that were durable are not what was written. The replica must neither vote nor count;
  * it is rebuilt from its peers under a new identity. Thrown by `open` as a `corrupt` error whose
@@ -66,7 +57,6 @@ export interface LogStore {
   readonly identity: GroupIdentity;
   /** State as recovered by opening; all of it durable. */
   readonly recovered: RecoveredState;
-  readonly report: RecoveryReport;
   /**
    * A segment ends also when the stamps of its entries would span this many milliseconds, so that
    * entries can be dropped by age. 0, as after opening: by size only. Takes effect with the next
@@ -190,12 +180,14 @@ export interface SnapshotWriter {
   abort(): void;
 }
 
-export interface SnapshotReader {
+export interface SnapshotReader extends Disposable {
   readonly meta: SnapshotMeta;
   /** Bytes of the machine's state. */
   readonly size: number;
   /** The bytes at `offset`, at most `length`; throws `corrupt` when a part's checksum fails. */
   read(offset: number, length: number): Uint8Array;
+  /** The whole state, read part by part; a few hundred KiB each by default. */
+  parts(bytes?: number): Iterable<Uint8Array>;
   close(): void;
 }
 

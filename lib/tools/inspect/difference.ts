@@ -1,12 +1,11 @@
 /** Where two replicas of one group differ first: in an entry of the log, or in the state. */
 
 import { equalBytes } from "../../base/bytes.ts";
-import { EntryKind, type Index } from "../../consensus/raft/types.ts";
+import { type Entry, EntryKind, type Index } from "../../consensus/raft/types.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
 import type { GroupInspection } from "../../consensus/storage/inspect.ts";
-import type { StoredRecord } from "../../consensus/storage/record.ts";
 import { describeEntry } from "../../server/stored_commands.ts";
-import { committedEntries, replay } from "./replay.ts";
+import { replay } from "./replay.ts";
 import { arePositionsKnown, partsOf, type StatePart } from "./state.ts";
 
 /** A replica in the data directory of one server. */
@@ -36,16 +35,13 @@ export interface Comparison {
  * another term: entries of one index and term are the same in every log. Throws as {@link replay}
  * does.
  */
-export function compare(one: StoredReplica, other: StoredReplica): Comparison {
-  const index = lastShared(one, other);
-  const [left, right] = [one, other].map((replica) => committedUpTo(replica, index));
+export function compare(left: StoredReplica, right: StoredReplica): Comparison {
+  const index = lastShared(left, right);
   const from = Math.max(left.group.log?.firstIndex ?? 1, right.group.log?.firstIndex ?? 1);
-  const others = committedEntries(right.disk, right.group, from);
   let entries = 0;
-  for (const entry of committedEntries(left.disk, left.group, from)) {
+  for (const [entry, other] of pairs(left, right, from)) {
     if (entry.index > index) break;
-    const other = others.next().value;
-    const difference = other === undefined ? null : entryDifference(left, entry, other);
+    const difference = entryDifference(left, entry, other);
     if (difference !== null) return { entries, index, difference };
     entries += 1;
   }
@@ -58,40 +54,37 @@ export function compare(one: StoredReplica, other: StoredReplica): Comparison {
  */
 function lastShared(left: StoredReplica, right: StoredReplica): Index {
   let last = Math.min(...[left, right].map(({ group }) => group.log?.hardState.commit ?? 0));
-  const entriesOf = (replica: StoredReplica) => {
-    const { disk, group } = committedUpTo(replica, Infinity);
-    return committedEntries(disk, group, last + 1);
-  };
-  const others = entriesOf(right);
-  for (const { index, term } of entriesOf(left)) {
-    const { value: other } = others.next();
-    if (other === undefined || other.index !== index || other.term !== term) break;
+  for (const [{ index, term }, other] of pairs(left, right, last + 1)) {
+    if (other.index !== index || other.term !== term) break;
     last = index;
   }
   return last;
 }
 
-/** The replica as if it knew that its entries up to `commit` are committed. */
-function committedUpTo({ disk, group }: StoredReplica, commit: Index): StoredReplica {
-  const { log } = group;
-  if (log === null) return { disk, group };
-  return { disk, group: { ...group, log: { ...log, hardState: { ...log.hardState, commit } } } };
+/** The entries of both from an index on, until one has no more. */
+function* pairs(left: StoredReplica, right: StoredReplica, from: Index): Generator<[Entry, Entry]> {
+  const others = right.group.log?.entries(from);
+  for (const entry of left.group.log?.entries(from) ?? []) {
+    const other = others?.next().value;
+    if (other === undefined) return;
+    yield [entry, other];
+  }
 }
 
 function entryDifference(
   { group }: StoredReplica,
-  left: StoredRecord,
-  right: StoredRecord,
+  left: Entry,
+  right: Entry,
 ): Difference | null {
   // One replica may have let go of a command that the other one still has.
-  const isEmptied = [left, right].some(({ entryKind }) => entryKind === EntryKind.emptied);
+  const isEmptied = [left, right].some(({ kind }) => kind === EntryKind.emptied);
   const isSame = left.index === right.index && left.term === right.term &&
-    (isEmptied || (left.entryKind === right.entryKind && left.timeMs === right.timeMs &&
-      equalBytes(left.payload, right.payload)));
+    (isEmptied || (left.kind === right.kind && left.timeMs === right.timeMs &&
+      equalBytes(left.data, right.data)));
   if (isSame) return null;
-  const text = ({ index, term, entryKind, payload }: StoredRecord) =>
+  const text = ({ index, term, kind, data }: Entry) =>
     `entry ${index} of term ${term}: ${
-      describeEntry(group.identity?.group ?? "", entryKind, payload) || "no-op"
+      describeEntry(group.identity?.group ?? "", kind, data) || "no-op"
     }`;
   return { what: `entry ${left.index}`, left: text(left), right: text(right) };
 }
@@ -101,7 +94,9 @@ function stateDifference(
   right: StoredReplica,
   index: Index,
 ): Difference | null {
-  const [ours, theirs] = [left, right].map(({ disk, group }) => replay(disk, group, { index }));
+  const [ours, theirs] = [left, right].map(({ disk, group }) =>
+    replay(disk, group, { index }, index)
+  );
   const known = arePositionsKnown(ours.machine) && arePositionsKnown(theirs.machine);
   const others = partsOf(theirs.machine, known);
   for (const part of partsOf(ours.machine, known)) {

@@ -23,7 +23,7 @@ import {
 } from "../../consensus/storage/inspect.ts";
 import { inspectJournal } from "../../consensus/storage/journal_view.ts";
 import { countOf, RecordKind, type StoredRecord } from "../../consensus/storage/record.ts";
-import { hardStateIn } from "../../consensus/storage/segment_scan.ts";
+import { hardStateIn } from "../../consensus/storage/segment.ts";
 import { checks, existingDataDirectory, faultLine } from "./deno_data_directory.ts";
 import { describeEntry } from "../../server/stored_commands.ts";
 

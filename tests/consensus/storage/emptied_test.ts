@@ -46,7 +46,7 @@ function written(disk: JournalDisk): LogStore {
 function emptied(disk: JournalDisk, before: number): LogStore {
   written(disk).close();
   for (const place of listSegments(disk, directory).slice(0, -1)) {
-    const old = openSegment(disk, directory, place, identity, "read");
+    const old = openSegment(disk, directory, place, identity);
     const bytes = old.file.size();
     const entries = [...recordsIn(old, bytes, () => {})]
       .filter(({ kind }) => kind === RecordKind.entry);
@@ -122,7 +122,7 @@ Deno.test("a lost end and rot in an emptied segment are found, and rot is mended
   assertThrows(
     () => opened(bytes.subarray(0, bytes.length - 1)),
     CorruptFileError,
-    "missing at its end",
+    "1 bytes are missing",
   );
   const rotten = bytes.slice();
   rotten[bytes.length - 5] ^= 1;

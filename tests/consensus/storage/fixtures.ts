@@ -1,5 +1,6 @@
 /** Entries, memberships and logs that the storage tests share. */
 
+import { type Logger, silentLogger } from "../../../lib/base/logger.ts";
 import { encodeMembership } from "../../../lib/consensus/raft/membership.ts";
 import {
   type Entry,
@@ -52,6 +53,7 @@ export interface LogSettings {
   readonly spareBytes?: number | undefined;
   readonly group?: string;
   readonly directory?: string;
+  readonly logger?: Logger;
 }
 
 export function openLog(disk: Disk, settings: LogSettings = {}): LogStore {
@@ -61,6 +63,7 @@ export function openLog(disk: Disk, settings: LogSettings = {}): LogStore {
     bootstrap: founders,
     segmentBytes: settings.segmentBytes ?? 64 * 1024,
     spareBytes: settings.spareBytes,
+    logger: settings.logger ?? silentLogger,
   });
 }
 

@@ -7,6 +7,7 @@ import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
 import { JournaledDisk } from "../../../lib/consensus/storage/journaled_disk.ts";
 import { inspectJournal, withJournal } from "../../../lib/consensus/storage/journal_view.ts";
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
+import { listSegments } from "../../../lib/consensus/storage/segment_chain.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { allEntries, command, commands, openLog } from "./fixtures.ts";
 import { type Image, JournalDisk } from "./journal_disk.ts";
@@ -82,7 +83,11 @@ Deno.test("what the journal alone holds is replayed, and shown by tools before t
   const again = openAt(start(after), 1);
   assertEquals(allEntries(again), commands(1, 9, 3));
   assertEquals(again.recovered.hardState, { term: 3, vote: "r2", commit: 0 });
-  assertEquals(again.report.segments, 1, "nothing had to be written into a new segment");
+  assertEquals(
+    listSegments(after, "groups/00000001").length,
+    1,
+    "nothing had to be written into a new segment",
+  );
 });
 
 Deno.test("bytes that were synced directly in between are left as they are by a replay", async () => {
@@ -103,7 +108,7 @@ Deno.test("a log is corrupt whose last bytes have rotted in the journal, and no 
   const rotted = afterPowerLoss(disk);
   damage(rotted, "journal/1", 2);
   const next = start(rotted);
-  assertThrows(() => openAt(next, 1), CorruptFileError, "it was synced up to");
+  assertThrows(() => openAt(next, 1), CorruptFileError, "bytes are missing");
   assertEquals(openAt(next, 2).lastIndex(), 2);
 });
 

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { silentLogger } from "../../../lib/base/logger.ts";
 import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
 import { inspectDirectory, verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
 import { FORMAT_VERSION, preamble } from "../../../lib/consensus/storage/file_format.ts";
@@ -141,7 +142,6 @@ Deno.test("a flipped bit beyond the synced position costs only what was never sy
     assertEquals(inspectDirectory(new JournalDisk(torn)).groups[0].unsyncedBytes, 64);
     const disk = new JournalDisk(torn);
     const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
-    assertEquals(log.report.bytesSetAside, 64);
     assertEquals(allEntries(log, 11), commands(11, LAST_INDEX + 1, 1));
     const aside = [...disk.image().keys()].filter((name) => name.includes("/set-aside/"));
     assertEquals(disk.image().get(aside[0]), bytes.slice(synced));
@@ -332,8 +332,10 @@ Deno.test("a damaged snapshot that the log does not need is not listed and not r
   const faults = verifyDirectory(new JournalDisk(image));
   assertEquals(faults.map(({ file, harmless }) => [file, harmless]), [[path, true]]);
   const again = new JournalDisk(image);
-  const reopened = openLog(again, { segmentBytes: SEGMENT_BYTES });
+  const warnings: unknown[] = [];
+  const logger = { ...silentLogger, warn: (...line: unknown[]) => warnings.push(line) };
+  const reopened = openLog(again, { segmentBytes: SEGMENT_BYTES, logger });
   assertEquals(reopened.snapshots().map(({ last }) => last.index), [10]);
-  assert(reopened.report.notes.some((note) => note.includes(path)), "the report names it");
+  assert(JSON.stringify(warnings).includes(path), "a warning names it");
   assert(again.exists(path), "it is left alone");
 });
