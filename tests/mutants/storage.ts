@@ -102,7 +102,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "segment-named-before-its-sync",
-    file: "lib/consensus/storage/segment.ts",
+    file: "lib/consensus/storage/file_format.ts",
     find: "    file.syncNow();\n    disk.rename(temporary, path);",
     put: "    disk.rename(temporary, path);",
     breaks: "A segment gets its name before its header is durable.",
@@ -136,7 +136,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "snapshot-not-synced",
-    file: "lib/consensus/storage/snapshot_writer.ts",
+    file: "lib/consensus/storage/snapshot_format.ts",
     find: "    this.guard(() => this.file.syncNow());\n",
     put: "",
     breaks: "A snapshot gets its name before it is durable.",
@@ -152,8 +152,9 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "snapshot-not-read-back",
-    file: "lib/consensus/storage/snapshot_writer.ts",
-    find: "this.readBack ??= readSnapshotFile(this.file, this.path, this.seed, this.meta.last);\n",
+    file: "lib/consensus/storage/snapshot_format.ts",
+    find:
+      "this.readBack ??= new SnapshotFileReader(this.file, this.path, this.seed, this.meta.last);\n",
     put: 'this.state = "checked";\n      if (this.size >= 0) return true;\n',
     breaks: "A checkpoint that does not read back as written replaces a good one.",
     killers: [
@@ -244,8 +245,8 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "repair-without-an-index-file",
     file: "lib/consensus/storage/segment_repair.ts",
-    find: "      writeIndex(this.rewrite(",
-    put: "      writeIndex(new Uint8Array(0));\n      writeIndex(this.rewrite(",
+    find: "writeIndex(this.rewrite(",
+    put: "writeIndex(new Uint8Array(0));\nwriteIndex(this.rewrite(",
     breaks: "After a crash during the repair of a segment its log does not open any more.",
     killers: ["tests/consensus/storage/segment_repair_test.ts"],
     filter: "a crash anywhere in a repair",

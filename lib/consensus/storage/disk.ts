@@ -56,14 +56,14 @@ export interface DiskLock {
   release(): void;
 }
 
-/** Opens a file for as long as `use` runs. */
+/** Opens a file for as long as `use` runs. `either`: for writing, made where it is missing. */
 export function withFile<T>(
   disk: Disk,
   path: string,
-  mode: "read" | "write" | "create",
+  mode: "read" | "write" | "create" | "either",
   use: (file: DiskFile) => T,
 ): T {
-  const file = disk.open(path, mode);
+  const file = disk.open(path, mode !== "either" ? mode : disk.exists(path) ? "write" : "create");
   try {
     return use(file);
   } finally {

@@ -17,7 +17,7 @@ import { crc32 } from "node:zlib";
 import { textOf, utf8, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
-import type { Disk } from "./disk.ts";
+import { type Disk, type DiskFile, withFile } from "./disk.ts";
 import { joinPath, TEMPORARY_SUFFIX } from "./layout.ts";
 import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
 
@@ -63,7 +63,6 @@ export function preamble(magic: Magic, version: number = FORMAT_VERSION): Uint8A
   return bytes;
 }
 
-/**
 /**
  * The format version of a file. Throws `corrupt` unless `bytes` begin with a preamble of that kind
  * (null: any), and `unsupported_version` where a newer trilog wrote the file.
@@ -137,29 +136,37 @@ export function checkedPayload(
 
 /** Replaces a file durably: at every moment either the old content or the new one is there. */
 export function replaceFile(disk: Disk, directory: string, name: string, bytes: Uint8Array): void {
-  const path = joinPath(directory, name);
+  writeAndRename(disk, joinPath(directory, name), (file) => file.writeAt(0, bytes)).close();
+  disk.syncDirectory(directory);
+}
+
+/**
+ * Writes a file under a temporary name, syncs it and names it `path`; it stays open. The caller syncs
+ * the directory. A failure leaves nothing behind.
+ */
+export function writeAndRename(
+  disk: Disk,
+  path: string,
+  write: (file: DiskFile) => void,
+): DiskFile {
   const temporary = path + TEMPORARY_SUFFIX;
   disk.remove(temporary);
   const file = disk.open(temporary, "create");
   try {
-    file.writeAt(0, bytes);
+    write(file);
     file.syncNow();
+    disk.rename(temporary, path);
+    return file;
   } catch (thrown) {
+    file.close();
     disk.remove(temporary);
     throw thrown;
-  } finally {
-    file.close();
   }
-  disk.rename(temporary, path);
-  disk.syncDirectory(directory);
 }
 
 export function readWhole(disk: Disk, path: string): Uint8Array {
-  const file = disk.open(path, "read");
-  try {
+  return withFile(disk, path, "read", (file) => {
     const bytes = new Uint8Array(file.size());
     return bytes.subarray(0, readOrCorrupt(file, path, 0, bytes));
-  } finally {
-    file.close();
-  }
+  });
 }

@@ -42,7 +42,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL, type Levelled, levelOf } from "../../base/levels.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
 import type { Membership, ReplicaId } from "../raft/types.ts";
-import { type Disk, type DiskLock, isDiskFull } from "./disk.ts";
+import { type Disk, type DiskLock, fits, isDiskFull } from "./disk.ts";
 import {
   encodeChecked,
   Magic,
@@ -455,13 +455,9 @@ export class DataDirectory {
 
   /** Takes `identity` into force at once, and stores it as soon as the disk has room. */
   private storeInTime(identity: Identity): void {
-    try {
-      this.store(identity);
-    } catch (thrown) {
-      if (!isDiskFull(thrown)) throw thrown;
-      this.identity = identity;
-      this.unstored = true;
-    }
+    if (fits(() => this.store(identity))) return;
+    this.identity = identity;
+    this.unstored = true;
   }
 
   private store(identity: Identity): void {

@@ -15,10 +15,10 @@
  */
 
 import { crc32 } from "node:zlib";
-import { utf8, viewOf } from "../../base/bytes.ts";
+import { equalBytes, utf8, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
-import { type Disk, isDiskFull } from "./disk.ts";
+import { type Disk, fits, withFile } from "./disk.ts";
 import {
   checkPreamble,
   encodeChecked,
@@ -47,15 +47,10 @@ interface Start {
   readonly startCounter: number;
 }
 
-/** Whether the last start was one of this trilog, or of one with the same formats. */
+/** Whether the last start was one of this trilog, or of one with the same formats. Throws `corrupt`. */
 export function wasOpenedHere(disk: Disk, start: Start): boolean {
-  try {
-    const stored = readOpened(disk);
-    const own = statementOf(start);
-    return stored?.length === own.length && own.every((byte, at) => byte === stored[at]);
-  } catch {
-    return false;
-  }
+  const stored = readOpened(disk);
+  return stored !== null && equalBytes(stored, statementOf(start));
 }
 
 /** What the file says; null where there is none. Throws `corrupt`. */
@@ -65,14 +60,11 @@ export function readOpened(disk: Disk): Uint8Array | null {
 
 /** Notes that everything here is known. */
 export function noteOpened(disk: Disk, start: Start): void {
-  try {
+  const content = encodeChecked(Magic.opened, 0, statementOf(start));
+  fits(() => {
     disk.remove(OPENED_FILE);
-    const file = disk.open(OPENED_FILE, "create");
-    file.writeAt(0, encodeChecked(Magic.opened, 0, statementOf(start)));
-    file.close();
-  } catch (thrown) {
-    if (!isDiskFull(thrown)) throw thrown;
-  }
+    withFile(disk, OPENED_FILE, "create", (file) => file.writeAt(0, content));
+  });
 }
 
 function statementOf({ replicaId, startCounter }: Start): Uint8Array {
@@ -120,13 +112,9 @@ function unlessUnreadable(check: () => void): void {
 function checkFile(disk: Disk, path: string): void {
   if (!disk.exists(path)) return;
   unlessUnreadable(() => {
-    const file = disk.open(path, "read");
-    try {
-      const start = new Uint8Array(PREAMBLE_BYTES);
-      checkPreamble(start.subarray(0, file.readAt(0, start)), null, path);
-    } finally {
-      file.close();
-    }
+    const start = new Uint8Array(PREAMBLE_BYTES);
+    const count = withFile(disk, path, "read", (file) => file.readAt(0, start));
+    checkPreamble(start.subarray(0, count), null, path);
   });
 }
 

@@ -8,7 +8,7 @@
  * other processes on the disk wait for room, too. Its last part is for terms and votes.
  */
 
-import { type Disk, type DiskFile, isDiskFull } from "./disk.ts";
+import { type Disk, fits, isDiskFull, withFile } from "./disk.ts";
 import { joinPath, RESERVE_FILE, SPARE_FILE } from "./layout.ts";
 
 /** Some 300 hard states, or the header of a segment and a few. */
@@ -52,11 +52,7 @@ export class Reserve {
 
   /** The same; a full disk is no error. */
   tryRestore(): void {
-    try {
-      this.restore();
-    } catch (thrown) {
-      if (!isDiskFull(thrown)) throw thrown;
-    }
+    fits(() => this.restore());
   }
 
   /**
@@ -80,7 +76,7 @@ export class Reserve {
   private giveUpBlock(vital: boolean): boolean {
     if (this.leftBytes <= (vital ? 0 : RESERVE_BYTES)) return false;
     this.leftBytes = Math.max(0, this.leftBytes - BLOCK_BYTES);
-    this.withSpare((file) => file.truncate(this.leftBytes));
+    withFile(this.disk, this.sparePath, "either", (file) => file.truncate(this.leftBytes));
     return true;
   }
 
@@ -91,17 +87,12 @@ export class Reserve {
       if (this.isHeld) return;
       this.disk.remove(this.path);
     }
-    const file = this.disk.open(this.path, "create");
-    try {
-      file.writeAt(0, filler(RESERVE_BYTES));
-      this.isHeld = true;
-    } finally {
-      file.close();
-    }
+    withFile(this.disk, this.path, "create", (file) => file.writeAt(0, filler(RESERVE_BYTES)));
+    this.isHeld = true;
   }
 
   private growSpare(): void {
-    this.withSpare((file) => {
+    withFile(this.disk, this.sparePath, "either", (file) => {
       while (this.leftBytes < this.spareBytes) {
         const bytes = Math.min(GROWTH_BYTES, this.spareBytes - this.leftBytes);
         file.writeAt(this.leftBytes, filler(bytes));
@@ -110,23 +101,8 @@ export class Reserve {
     });
   }
 
-  private withSpare(change: (file: DiskFile) => void): void {
-    const mode = this.disk.exists(this.sparePath) ? "write" : "create";
-    const file = this.disk.open(this.sparePath, mode);
-    try {
-      change(file);
-    } finally {
-      file.close();
-    }
-  }
-
   private size(path: string): number {
-    const file = this.disk.open(path, "read");
-    try {
-      return file.size();
-    } finally {
-      file.close();
-    }
+    return withFile(this.disk, path, "read", (file) => file.size());
   }
 }
 

@@ -14,8 +14,8 @@ import { pack, unpack } from "../../base/msgpack.ts";
 import { membershipFromWire, membershipToWire } from "../raft/membership.ts";
 import type { HardState, Index, LogId, Membership, SnapshotMeta } from "../raft/types.ts";
 import { type Disk, type DiskFile, isDiskFull, type ReadableFile } from "./disk.ts";
-import { checkPreamble, Magic, preamble, PREAMBLE_BYTES } from "./file_format.ts";
-import { joinPath, segmentName, TEMPORARY_SUFFIX } from "./layout.ts";
+import { checkPreamble, Magic, preamble, PREAMBLE_BYTES, writeAndRename } from "./file_format.ts";
+import { joinPath, segmentName } from "./layout.ts";
 import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
 import {
   checksumSeed,
@@ -265,20 +265,10 @@ function syncName(disk: Disk, directory: string, path: string): void {
 }
 
 function writeNew(disk: Disk, path: string, write: (file: DiskFile) => void): DiskFile {
-  const temporary = path + TEMPORARY_SUFFIX;
-  disk.remove(temporary);
-  const file = disk.open(temporary, "create");
-  try {
+  return writeAndRename(disk, path, (file) => {
     file.writeAt(0, preamble(Magic.segment));
     write(file);
-    file.syncNow();
-    disk.rename(temporary, path);
-    return file;
-  } catch (thrown) {
-    file.close();
-    disk.remove(temporary);
-    throw thrown;
-  }
+  });
 }
 
 /** A header is shorter, as a rule. */

@@ -6,10 +6,9 @@
  */
 
 import type { Index, LogId, SnapshotMeta } from "../raft/types.ts";
-import type { Disk } from "./disk.ts";
+import { type Disk, withFile } from "./disk.ts";
 import { joinPath, snapshotName, TEMPORARY_SUFFIX } from "./layout.ts";
-import { openSnapshotFile, sameId, snapshotSeed } from "./snapshot_format.ts";
-import { SnapshotFileWriter } from "./snapshot_writer.ts";
+import { openSnapshotFile, sameId, SnapshotFileWriter, snapshotSeed } from "./snapshot_format.ts";
 import type { GroupIdentity, SnapshotReader, SnapshotWriter } from "./store.ts";
 
 /** To free this much takes some milliseconds. */
@@ -68,18 +67,13 @@ export class SnapshotFiles {
 
   /** Frees the last part of a file; false: that was all of it, and the file is gone. */
   private cut(path: string): boolean {
-    const file = this.disk.open(path, "write");
-    try {
+    const left = withFile(this.disk, path, "write", (file) => {
       const left = file.size() - CUT_BYTES;
-      if (left > 0) {
-        file.truncate(left);
-        return true;
-      }
-    } finally {
-      file.close();
-    }
-    this.disk.remove(path);
-    return false;
+      if (left > 0) file.truncate(left);
+      return left;
+    });
+    if (left <= 0) this.disk.remove(path);
+    return left > 0;
   }
 
   begin(meta: SnapshotMeta): SnapshotWriter {

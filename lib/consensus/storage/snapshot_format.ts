@@ -1,5 +1,5 @@
 /**
- * The bytes of a snapshot file:
+ * Reading and writing one snapshot file:
  *
  *   0  preamble (file_format.ts)
  *  16  u32  length of the meta, u32 its CRC-32, the meta as MessagePack
@@ -17,14 +17,16 @@ import { pack, unpack } from "../../base/msgpack.ts";
 import type { LogId, SnapshotMeta } from "../raft/types.ts";
 import type { Disk, DiskFile } from "./disk.ts";
 import { joinPath, snapshotName } from "./layout.ts";
-import { checkPreamble, Magic, preamble, PREAMBLE_BYTES } from "./file_format.ts";
+import { checkPreamble, encodeChecked, Magic, PREAMBLE_BYTES } from "./file_format.ts";
 import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
-import { checksumSeed } from "./record.ts";
+import { checksumSeed, getUint64, setUint64 } from "./record.ts";
 import { snapshotMeta } from "./segment.ts";
-import type { GroupIdentity, SnapshotReader } from "./store.ts";
+import type { GroupIdentity, SnapshotReader, SnapshotWriter } from "./store.ts";
 
 export const BLOCK_BYTES = 64 * 1024;
-export const STORED_BLOCK_BYTES = BLOCK_BYTES + 4;
+const STORED_BLOCK_BYTES = BLOCK_BYTES + 4;
+/** What is read in one step. */
+const PART_BYTES = 4 * BLOCK_BYTES;
 const META_AT = PREAMBLE_BYTES + 8;
 const END_BYTES = 12;
 
@@ -32,7 +34,7 @@ export function snapshotSeed(identity: GroupIdentity, last: LogId): number {
   return checksumSeed(identity, `snapshot ${last.index} ${last.term}`);
 }
 
-export function blockChecksum(block: Uint8Array, seed: number, number: number): number {
+function blockChecksum(block: Uint8Array, seed: number, number: number): number {
   return crc32(block, (seed ^ (number + 1)) >>> 0);
 }
 
@@ -50,94 +52,45 @@ export function openSnapshotFile(
   const path = joinPath(directory, snapshotName(last));
   const file = disk.open(path, "read");
   try {
-    return readSnapshotFile(file, path, snapshotSeed(identity, last), last);
+    return new SnapshotFileReader(file, path, snapshotSeed(identity, last), last);
   } catch (thrown) {
     file.close();
     throw thrown;
   }
 }
 
-export function encodeStart(meta: SnapshotMeta, seed: number): Uint8Array {
-  const payload = pack(snapshotMeta.encode(meta));
-  const bytes = new Uint8Array(META_AT + payload.length);
-  bytes.set(preamble(Magic.snapshot));
-  bytes.set(payload, META_AT);
-  viewOf(bytes).setUint32(PREAMBLE_BYTES, payload.length, true);
-  viewOf(bytes).setUint32(PREAMBLE_BYTES + 4, crc32(payload, seed), true);
-  return bytes;
-}
-
-export function encodeEnd(size: number, seed: number, blocks: number): Uint8Array {
-  assert(Number.isSafeInteger(size) && size >= 0, "a state's size is a whole number");
-  const bytes = new Uint8Array(END_BYTES);
-  const view = viewOf(bytes);
-  view.setUint32(0, size % 2 ** 32, true);
-  view.setUint32(4, Math.floor(size / 2 ** 32), true);
-  view.setUint32(8, blockChecksum(bytes.subarray(0, 8), seed, blocks), true);
-  return bytes;
-}
-
-function readExactly(file: DiskFile, path: string, position: number, length: number): Uint8Array {
-  if (position < 0 || position + length > file.size()) {
-    throw corrupt(path, position, "it is cut off");
-  }
-  const bytes = new Uint8Array(length);
-  const count = readOrCorrupt(file, path, position, bytes);
-  if (count < length) throw corrupt(path, position + count, "it is cut off");
-  return bytes;
-}
-
-function readStart(file: DiskFile, path: string, seed: number) {
-  const start = readExactly(file, path, 0, META_AT);
-  checkPreamble(start, Magic.snapshot, path);
-  const length = viewOf(start).getUint32(PREAMBLE_BYTES, true);
-  const payload = readExactly(file, path, META_AT, length);
-  if (viewOf(start).getUint32(PREAMBLE_BYTES + 4, true) !== crc32(payload, seed)) {
-    throw corrupt(path, META_AT, "its meta fails its checksum");
-  }
-  const meta = snapshotMeta.decode(unpack(payload), `meta of ${path}`);
-  return { meta, blocksAt: META_AT + length };
-}
-
-function readEnd(file: DiskFile, path: string, seed: number, blocksAt: number): number {
-  const endAt = file.size() - END_BYTES;
-  const bytes = readExactly(file, path, endAt, END_BYTES);
-  const view = viewOf(bytes);
-  const size = view.getUint32(0, true) + view.getUint32(4, true) * 2 ** 32;
-  const blocks = Math.ceil(size / BLOCK_BYTES);
-  const checksum = blockChecksum(bytes.subarray(0, 8), seed, blocks);
-  if (view.getUint32(8, true) !== checksum) {
-    throw corrupt(path, endAt, "its end fails its checksum");
-  }
-  if (blocksAt + size + blocks * 4 !== endAt) throw corrupt(path, endAt, "its length is wrong");
-  return size;
-}
-
-/**
- * Reads a snapshot from an open file, which it closes. Throws `corrupt` where its start or end is
- * not what was written.
- */
-export function readSnapshotFile(
-  file: DiskFile,
-  path: string,
-  seed: number,
-  last: LogId,
-): SnapshotReader {
-  const { meta, blocksAt } = readStart(file, path, seed);
-  if (!sameId(meta.last, last)) throw corrupt(path, META_AT, "it holds another snapshot");
-  const size = readEnd(file, path, seed, blocksAt);
-  return new SnapshotFileReader(file, path, seed, meta, size, blocksAt);
-}
-
 class SnapshotFileReader implements SnapshotReader {
+  readonly meta: SnapshotMeta;
+  readonly size: number;
+  private readonly blocksAt: number;
+
+  /** Throws `corrupt` where the file's start or end is not what was written. */
   constructor(
     private readonly file: DiskFile,
     private readonly path: string,
     private readonly seed: number,
-    readonly meta: SnapshotMeta,
-    readonly size: number,
-    private readonly blocksAt: number,
-  ) {}
+    last: LogId,
+  ) {
+    const start = this.bytesAt(0, META_AT);
+    checkPreamble(start, Magic.snapshot, path);
+    const payload = this.bytesAt(META_AT, viewOf(start).getUint32(PREAMBLE_BYTES, true));
+    if (viewOf(start).getUint32(PREAMBLE_BYTES + 4, true) !== crc32(payload, seed)) {
+      throw corrupt(path, META_AT, "its meta fails its checksum");
+    }
+    this.meta = snapshotMeta.decode(unpack(payload), `meta of ${path}`);
+    if (!sameId(this.meta.last, last)) throw corrupt(path, META_AT, "it holds another snapshot");
+    this.blocksAt = META_AT + payload.length;
+    const endAt = file.size() - END_BYTES;
+    const end = this.bytesAt(endAt, END_BYTES);
+    this.size = getUint64(viewOf(end), 0);
+    const blocks = Math.ceil(this.size / BLOCK_BYTES);
+    if (viewOf(end).getUint32(8, true) !== blockChecksum(end.subarray(0, 8), seed, blocks)) {
+      throw corrupt(path, endAt, "its end fails its checksum");
+    }
+    if (this.blocksAt + this.size + blocks * 4 !== endAt) {
+      throw corrupt(path, endAt, "its length is wrong");
+    }
+  }
 
   read(offset: number, length: number): Uint8Array {
     const end = Math.min(offset + length, this.size);
@@ -154,7 +107,7 @@ class SnapshotFileReader implements SnapshotReader {
     return result;
   }
 
-  *parts(bytes = 4 * BLOCK_BYTES): Generator<Uint8Array, void, void> {
+  *parts(bytes = PART_BYTES): Generator<Uint8Array, void, void> {
     for (let at = 0; at < this.size; at += bytes) yield this.read(at, bytes);
   }
 
@@ -169,11 +122,155 @@ class SnapshotFileReader implements SnapshotReader {
   private block(number: number): Uint8Array {
     const length = Math.min(BLOCK_BYTES, this.size - number * BLOCK_BYTES);
     const position = this.blocksAt + number * STORED_BLOCK_BYTES;
-    const stored = readExactly(this.file, this.path, position, length + 4);
+    const stored = this.bytesAt(position, length + 4);
     const block = stored.subarray(0, length);
     if (viewOf(stored).getUint32(length, true) !== blockChecksum(block, this.seed, number)) {
       throw corrupt(this.path, position, `block ${number} fails its checksum`);
     }
     return block;
+  }
+
+  private bytesAt(position: number, length: number): Uint8Array {
+    const { file, path } = this;
+    if (position < 0 || position + length > file.size()) {
+      throw corrupt(path, position, "it is cut off");
+    }
+    const bytes = new Uint8Array(length);
+    const count = readOrCorrupt(file, path, position, bytes);
+    if (count < length) throw corrupt(path, position + count, "it is cut off");
+    return bytes;
+  }
+}
+
+/** The block of a writer that has ended, for the next one: most states are far smaller. */
+let spareBlock: Uint8Array | null = null;
+
+function takeBlock(): Uint8Array {
+  const block = spareBlock ?? new Uint8Array(STORED_BLOCK_BYTES);
+  spareBlock = null;
+  return block;
+}
+
+export class SnapshotFileWriter implements SnapshotWriter {
+  private readonly file: DiskFile;
+  private position: number;
+  private readonly block = takeBlock();
+  private filled = 0;
+  private blocks = 0;
+  private written = 0;
+  private state: "open" | "ended" | "checked" | "closed" = "open";
+  private readBack: SnapshotReader | null = null;
+  private checked = 0;
+
+  constructor(
+    private readonly disk: Disk,
+    private readonly path: string,
+    private readonly seed: number,
+    readonly meta: SnapshotMeta,
+    /** Gives the finished file its name. */
+    private readonly name: () => void,
+  ) {
+    disk.remove(path);
+    this.file = disk.open(path, "create");
+    const start = encodeChecked(Magic.snapshot, seed, pack(snapshotMeta.encode(meta)));
+    this.position = start.length;
+    this.guard(() => this.file.writeAt(0, start));
+  }
+
+  get size(): number {
+    return this.written;
+  }
+
+  write(part: Uint8Array): void {
+    assert(this.state === "open", "a snapshot is written before it is ended or aborted");
+    let taken = 0;
+    while (taken < part.length) {
+      const count = Math.min(part.length - taken, BLOCK_BYTES - this.filled);
+      this.block.set(part.subarray(taken, taken + count), this.filled);
+      this.filled += count;
+      taken += count;
+      if (this.filled === BLOCK_BYTES) this.guard(() => this.flush());
+    }
+    this.written += part.length;
+  }
+
+  end(): void {
+    assert(this.state === "open", "a snapshot is ended once");
+    if (this.filled > 0) this.guard(() => this.flush());
+    setUint64(viewOf(this.block), 0, this.written);
+    this.filled = 8;
+    this.guard(() => this.flush());
+    this.state = "ended";
+  }
+
+  sync(): Promise<void> {
+    assert(this.state !== "closed", "a snapshot is synced before it is published or aborted");
+    return this.file.sync();
+  }
+
+  check(): boolean {
+    assert(this.state === "ended", "a snapshot is checked when it has ended");
+    return this.guard(() => {
+      this.readBack ??= new SnapshotFileReader(this.file, this.path, this.seed, this.meta.last);
+      const { size } = this.readBack;
+      if (size !== this.written) {
+        const state = `it holds ${size} bytes of state, ${this.written} were written`;
+        throw corrupt(this.path, 0, state);
+      }
+      this.checked += this.readBack.read(this.checked, PART_BYTES).length;
+      if (this.checked < this.written) return false;
+      this.state = "checked";
+      return true;
+    });
+  }
+
+  publish(): void {
+    assert(this.state === "checked", "a snapshot is published when it was checked");
+    this.guard(() => this.name());
+    this.close();
+  }
+
+  commit(): void {
+    this.end();
+    this.guard(() => this.file.syncNow());
+    while (!this.check());
+    this.publish();
+  }
+
+  abort(): void {
+    if (this.state === "closed") return;
+    this.close();
+    try {
+      this.disk.remove(this.path);
+    } catch {
+      // The reason for the end is what counts. The name says that the file was never finished: the
+      // next opening removes it.
+    }
+  }
+
+  private close(): void {
+    this.state = "closed";
+    spareBlock = this.block;
+    this.file.close();
+  }
+
+  /** The end has the form of a block, too. */
+  private flush(): void {
+    const checksum = blockChecksum(this.block.subarray(0, this.filled), this.seed, this.blocks);
+    viewOf(this.block).setUint32(this.filled, checksum, true);
+    this.file.writeAt(this.position, this.block.subarray(0, this.filled + 4));
+    this.position += this.filled + 4;
+    this.blocks += 1;
+    this.filled = 0;
+  }
+
+  /** A snapshot that could not be written is dropped: on a full disk its space is needed. */
+  private guard<T>(write: () => T): T {
+    try {
+      return write();
+    } catch (thrown) {
+      this.abort();
+      throw thrown;
+    }
   }
 }

@@ -14,7 +14,7 @@
 
 import { crc32 } from "node:zlib";
 import { utf8, viewOf } from "../../base/bytes.ts";
-import { type Disk, isDiskFull } from "./disk.ts";
+import { type Disk, fits, withFile } from "./disk.ts";
 import { encodeChecked, Magic, readChecked } from "./file_format.ts";
 import { STARTS_FILE } from "./layout.ts";
 import { getUint64, setUint64 } from "./record.ts";
@@ -29,29 +29,20 @@ export function readStartCount(disk: Disk, replicaId: string): number {
 /** Makes the file if it is missing and there is room for it. */
 export function reserveStartCount(disk: Disk, replicaId: string, counter: number): void {
   if (disk.exists(STARTS_FILE)) return;
-  try {
-    write(disk, replicaId, counter, "create");
+  const isMade = fits(() => {
+    writeStartCount(disk, replicaId, counter);
     disk.syncDirectory("");
-  } catch (thrown) {
-    if (!isDiskFull(thrown)) throw thrown;
-    disk.remove(STARTS_FILE);
-  }
+  });
+  if (!isMade) disk.remove(STARTS_FILE);
 }
 
-/** Stores the counter durably in the file, which must be there: needs no room. */
+/** Stores the counter durably in the file; where that is there, it needs no room. */
 export function writeStartCount(disk: Disk, replicaId: string, counter: number): void {
-  write(disk, replicaId, counter, "write");
-}
-
-function write(disk: Disk, replicaId: string, counter: number, mode: "create" | "write"): void {
   const payload = new Uint8Array(16);
   setUint64(viewOf(payload), 0, counter);
   setUint64(viewOf(payload), 8, crc32(utf8(replicaId)));
-  const file = disk.open(STARTS_FILE, mode);
-  try {
+  withFile(disk, STARTS_FILE, "either", (file) => {
     file.writeAt(0, encodeChecked(Magic.starts, 0, payload));
     file.syncNow();
-  } finally {
-    file.close();
-  }
+  });
 }

@@ -14,7 +14,7 @@
  */
 
 import { viewOf } from "../../base/bytes.ts";
-import { type Disk, type DiskFile, isDiskFull } from "./disk.ts";
+import { type Disk, fits, withFile } from "./disk.ts";
 import { checkedPayload, encodeChecked, Magic, readWhole } from "./file_format.ts";
 import { joinPath, SYNC_MARK_FILE } from "./layout.ts";
 import { checksumSeed, getUint64, setUint64 } from "./record.ts";
@@ -56,13 +56,15 @@ const STATED_EVERY_BYTES = 1024 * 1024;
 export class SyncMarkFile {
   private last: SyncMark = { segment: 0, bytes: 0 };
   private unsynced = false;
+  private readonly path: string;
   private readonly seed: number;
 
   constructor(
     private readonly disk: Disk,
-    private readonly directory: string,
+    directory: string,
     identity: GroupIdentity,
   ) {
+    this.path = joinPath(directory, SYNC_MARK_FILE);
     this.seed = seedOf(identity);
   }
 
@@ -82,10 +84,7 @@ export class SyncMarkFile {
     setUint64(viewOf(payload), 0, segment);
     setUint64(viewOf(payload), 8, bytes);
     const content = encodeChecked(Magic.syncMark, this.seed, payload);
-    try {
-      this.withFile((file) => file.writeAt(0, content));
-    } catch (thrown) {
-      if (!isDiskFull(thrown)) throw thrown;
+    if (!fits(() => withFile(this.disk, this.path, "either", (file) => file.writeAt(0, content)))) {
       return;
     }
     this.last = { segment, bytes };
@@ -95,21 +94,6 @@ export class SyncMarkFile {
   /** Makes the last statement durable, unless no file can be opened for it. */
   sync(): void {
     if (!this.unsynced) return;
-    try {
-      this.withFile((file) => file.syncNow());
-      this.unsynced = false;
-    } catch (thrown) {
-      if (!isDiskFull(thrown)) throw thrown;
-    }
-  }
-
-  private withFile(use: (file: DiskFile) => void): void {
-    const path = joinPath(this.directory, SYNC_MARK_FILE);
-    const file = this.disk.open(path, this.disk.exists(path) ? "write" : "create");
-    try {
-      use(file);
-    } finally {
-      file.close();
-    }
+    this.unsynced = !fits(() => withFile(this.disk, this.path, "either", (file) => file.syncNow()));
   }
 }

@@ -23,10 +23,7 @@ const vote = (term: number) => ({ term, vote: "r2", commit: 0 });
 
 /** Leaves `bytes` of space. */
 function fill(disk: JournalDisk, bytes: number): void {
-  disk.capacityBytes = Infinity;
-  let used = 0;
-  for (const content of disk.image().values()) used += content.length;
-  disk.capacityBytes = used + bytes;
+  disk.capacityBytes = disk.usedBytes + bytes;
 }
 
 Deno.test("on a full disk an append is refused whole and later ones succeed by themselves", () => {

@@ -3,14 +3,14 @@
  * trims at random moments. After each, what was acknowledged is there and nothing is invented.
  */
 
-import { assert } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { quickDisk, SimDisk } from "../../../lib/tools/sim/disk.ts";
 import { SimProcess } from "../../../lib/tools/sim/process.ts";
 import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
-import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
-import { change, commands, membershipOf, openLog } from "./fixtures.ts";
+import { inspectDirectory, verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
+import { allEntries, change, commands, membershipOf, openLog } from "./fixtures.ts";
 import { comparable, mayBe, Recorder, stateOf } from "./recorder.ts";
 
 const SEEDS = 40;
@@ -85,7 +85,9 @@ for (let group = 0; group < 4; group += 1) {
           .filter(({ file, harmless }) => file !== "identity" && !harmless);
         const where = `seed ${seed}, life ${life}`;
         assert(faults.length === 0, `${where}: ${JSON.stringify(faults)}`);
+        const shown = [...inspectDirectory(disk).groups[0].log!.entries(1)];
         const log = openLog(disk, { segmentBytes });
+        assertEquals(shown, allEntries(log), `${where}: inspect shows what an opening finds`);
         const found = stateOf(log);
         assert(mayBe(run, 0, found), `${where}: found ${comparable(found)}`);
         run = new Recorder(log, () => 0, found);

@@ -4,14 +4,9 @@
  */
 
 import { assert } from "@std/assert";
-import {
-  type Entry,
-  EntryKind,
-  type HardState,
-  type SnapshotMeta,
-} from "../../../lib/consensus/raft/types.ts";
+import type { Entry, HardState, SnapshotMeta } from "../../../lib/consensus/raft/types.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { allEntries, isPosition, membershipOf, storeSnapshot, trim } from "./fixtures.ts";
+import { allEntries, membershipOf, storeSnapshot, trim } from "./fixtures.ts";
 
 /** What a log holds, as far as Raft can see it. */
 export interface State {
@@ -116,18 +111,11 @@ export function stateOf(log: LogStore): State {
   return { hardState, base: snapshot, entries: allEntries(log, from) };
 }
 
-/**
- * A log may forget how far it had committed, and never claims more than it has. It may or may not
- * have emptied the commands that are superfluous.
- */
+/** A log may forget how far it had committed, and never claims more than it has. */
 export function comparable(state: State): string {
   const last = state.entries.at(-1)?.index ?? state.base?.last.index ?? 0;
   const commit = Math.min(state.hardState.commit, last);
-  const entries = state.entries.map((entry) => {
-    const { index, term, kind, data } = entry;
-    return kind === EntryKind.emptied || isPosition(data) ? { index, term } : entry;
-  });
-  return JSON.stringify({ ...state, entries, hardState: { ...state.hardState, commit } });
+  return JSON.stringify({ ...state, hardState: { ...state.hardState, commit } });
 }
 
 /**

@@ -171,9 +171,11 @@ Deno.test("entries that were replaced while a repair was under way are not writt
   }
 });
 
-Deno.test("a segment is repaired again and again, and not without room for it", () => {
-  const { disk, log } = damagedLog(200);
+Deno.test("a segment is repaired in two places, again and again, and not without room for it", () => {
+  const { disk, log } = damagedLog(0);
   for (let round = 0; round < 3; round += 1) {
+    const file = disk.open(closedSegments(sound)[0], "write");
+    for (const at of [400, file.size() - 20]) file.writeAt(at, new Uint8Array(20).fill(9));
     disk.capacityBytes = disk.usedBytes + 300;
     const before = disk.count;
     assertThrows(() => repairAll(log, 100), Error, "no space left");
@@ -181,7 +183,6 @@ Deno.test("a segment is repaired again and again, and not without room for it", 
     disk.capacityBytes = Infinity;
     repairAll(log, 2);
     reopened(disk.image(), expected);
-    disk.open(closedSegments(sound)[0], "write").writeAt(400, new Uint8Array(100));
   }
 });
 
