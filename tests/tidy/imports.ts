@@ -198,7 +198,15 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   ],
   "tools/web": [],
   "tools/dashboard": ["base", "consensus/node", "queue", "tools/explain", "tools/web"],
-  "tools/sim": ["base", "consensus", "queue", "apps", "server", "tools/check/log_audit.ts"],
+  "tools/sim": [
+    "base",
+    "consensus",
+    "queue",
+    "apps",
+    "server",
+    "tools/check/log_audit.ts",
+    "tools/explain/stuck.ts",
+  ],
   "tools/failure": [],
   "tools/lab": [
     "base",

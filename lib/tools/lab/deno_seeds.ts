@@ -9,10 +9,9 @@ import { linkText } from "./engine/link.ts";
 import { DEFAULT_PLAN, type LabSystem, type RunPlan } from "./engine/run_plan.ts";
 import { Session } from "./engine/session.ts";
 import { DEPLOYMENT_FAULT_KINDS } from "../sim/deployment/options.ts";
-import { FAULT_KINDS, isDeployment, type SystemName } from "../sim/options.ts";
+import { FAULT_KINDS, isDeployment, MACHINE_FAULTS, type SystemName } from "../sim/options.ts";
 import { shrink } from "../sim/shrink.ts";
 import { type AnyFaultKind, type SimOverrides, type SimResult, simulate } from "../sim/simulate.ts";
-import { MACHINE_FAULTS } from "../sim/world_options.ts";
 import { pageParts } from "./deno_page.ts";
 import { pageHtml } from "./page_html.ts";
 

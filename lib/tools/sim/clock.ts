@@ -21,8 +21,6 @@ export interface SimClockOptions {
 export const exactClock: SimClockOptions = { rate: 1, wallOffsetMs: 0, turnMs: 0 };
 
 export class SimClock implements Clock {
-  private readonly process: SimProcess;
-  private readonly options: SimClockOptions;
   private wallJumpsMs = 0;
   /** How often the wall clock was set. */
   jumps = 0;
@@ -31,10 +29,10 @@ export class SimClock implements Clock {
   /** Time that it did not count. */
   private missedMs = 0;
 
-  constructor(process: SimProcess, options: SimClockOptions = exactClock) {
-    this.process = process;
-    this.options = options;
-  }
+  constructor(
+    private readonly process: SimProcess,
+    private readonly options: SimClockOptions = exactClock,
+  ) {}
 
   monotonicMs(): number {
     return this.stoppedAtMs ?? this.process.nowMs * this.options.rate - this.missedMs;

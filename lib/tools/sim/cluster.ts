@@ -7,48 +7,36 @@ import { TrilogError } from "../../base/errors.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { SimNetwork } from "./network.ts";
-import { type SimGroup, SimNode, type World } from "./node.ts";
+import { type SimGroup, SimNode, type Surroundings } from "./node.ts";
 import { PATIENT, type SimOptions } from "./options.ts";
 import { BrokenInvariant, GroupOracle } from "./oracle.ts";
-import { SimProcess } from "./process.ts";
+import type { SimProcess } from "./process.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { HostedSystem, Reach } from "./system.ts";
+import { World } from "./world.ts";
 
-/** A node's process ended by itself, and not because of an injected fault. */
-export class NodeCrash extends Error {
-  override readonly name = "NodeCrash";
-
-  constructor(machine: string, error: unknown) {
-    super(`${machine} ended: ${error instanceof Error ? error.stack ?? error.message : error}`);
-  }
-}
-
-/** Longest and shortest time until a node that ended by itself is started again. */
-export const RESTART_MS = [20, 400] as const;
-
-export class Cluster implements World, Reach {
+export class Cluster extends World<SimNode> implements Surroundings, Reach {
   readonly network: SimNetwork;
   readonly nodes: SimNode[];
   readonly groups: readonly SimGroup[];
-  /** Kinds of ends and rebuilds that happened, for the run's report. */
-  readonly events = new Map<string, number>();
-  private readonly touchedNodes = new Set<SimNode>();
-  /** The first failure noticed inside an event; the next step ends the run with it. */
-  private failure: unknown = null;
 
   constructor(
-    readonly scheduler: Scheduler,
+    scheduler: Scheduler,
     readonly options: SimOptions,
     readonly system: HostedSystem,
-    private readonly random: Prng,
+    random: Prng,
   ) {
+    super(scheduler, random);
     this.network = new SimNetwork(scheduler, random.fork(), options.link);
     this.groups = [...Array(options.groups).keys()].map((at) => {
       const name = `g${at + 1}`;
       return { name, oracle: new GroupOracle(name) };
     });
     this.nodes = [...Array(options.nodes).keys()].map((at) => new SimNode(at, this, random.fork()));
-    scheduler.afterEachStep(() => this.checkTouched());
+  }
+
+  override get machines(): readonly SimNode[] {
+    return this.nodes;
   }
 
   /** Starts every node with all of them as the first members of every group. */
@@ -58,41 +46,19 @@ export class Cluster implements World, Reach {
   }
 
   /** Starts a node again, under a new identity if its logs cannot be trusted any more. */
-  restart(node: SimNode): void {
+  override restart(node: SimNode): void {
     if (node.running) return;
     try {
       node.start(null);
-      this.count("restart");
+      this.events.add("restart");
     } catch (error) {
-      this.stopped(node, error);
+      super.ended(node, error);
     }
   }
 
-  /** Ends a node's process and starts it again later. */
-  crash(node: SimNode, kind: "kill" | "power", forMs: number): void {
-    node.stop(kind);
-    this.restartLater(node, forMs);
-  }
-
-  restartLater(node: SimNode, afterMs: number): void {
-    this.scheduler.after(afterMs, `start ${node.name}`, () => this.restart(node));
-  }
-
-  /** The node returns with an empty disk and a new identity. */
-  rebuild(node: SimNode, forMs: number): void {
-    node.stop("power");
-    node.renew();
-    this.count("rebuild");
-    this.restartLater(node, forMs);
-  }
-
-  ended(node: SimNode, error: unknown): void {
+  override ended(node: SimNode, error: unknown): void {
     // What the process wrote stays in the system; its handles end after the present event.
-    this.scheduler.after(0, `exit ${node.name}`, () => this.stopped(node, error));
-  }
-
-  touched(node: SimNode): void {
-    this.touchedNodes.add(node);
+    this.scheduler.after(0, `exit ${node.name}`, () => super.ended(node, error));
   }
 
   membershipOf(nodes: readonly SimNode[]): Membership {
@@ -107,14 +73,7 @@ export class Cluster implements World, Reach {
 
   /** The running replica that leads a group in the highest term. */
   leader(group: number): Replica | null {
-    let best: Replica | null = null;
-    for (const node of this.nodes) {
-      const replica = node.replica(group);
-      if (replica?.isLeader && (best === null || replica.raft.term > best.raft.term)) {
-        best = replica;
-      }
-    }
-    return best;
+    return this.leaderBy((node) => node.replica(group))?.replica ?? null;
   }
 
   // What clients need.
@@ -229,40 +188,32 @@ export class Cluster implements World, Reach {
     return machine.snapshot();
   }
 
-  private stopped(node: SimNode, error: unknown): void {
-    node.stop("kill");
-    const againMs = this.random.between(...RESTART_MS);
-    if (!(error instanceof TrilogError)) {
-      this.failure ??= new NodeCrash(node.name, error);
-    } else if (error.code === "disk_failed" || error.code === "disk_full") {
-      this.count(`ended by ${error.code}`);
-      this.restartLater(node, againMs);
+  protected override recover(node: SimNode, error: unknown, againMs: number): boolean {
+    if (!(error instanceof TrilogError)) return false;
+    if (error.code === "disk_failed" || error.code === "disk_full") {
+      this.events.add(`ended by ${error.code}`);
+      this.startLater(node, againMs);
     } else if (node.mayBeLost() && (error.code === "corrupt" || error.code === "rolled_back")) {
-      this.count(error.code === "corrupt" ? "fenced" : error.code);
+      this.events.add(error.code === "corrupt" ? "fenced" : error.code);
       this.rebuild(node, againMs);
     } else if (error.code === "diverged" && node.hasDiverged()) {
-      this.count("divergence caught");
+      this.events.add("divergence caught");
       this.rebuild(node, againMs);
     } else if (error.code === "diverged" && error.message.includes("no majority")) {
-      this.count("divergence left to the operator");
+      this.events.add("divergence left to the operator");
       for (const other of this.nodes) if (other.hasDiverged()) this.rebuild(other, againMs);
-      this.restartLater(node, againMs);
-    } else this.failure ??= new NodeCrash(node.name, error);
+      this.startLater(node, againMs);
+    } else return false;
+    return true;
   }
 
-  private checkTouched(): void {
-    for (const node of this.touchedNodes) {
+  protected override check(nodes: Iterable<SimNode>): void {
+    for (const node of nodes) {
       this.groups.forEach(({ oracle }, group) => {
         const replica = node.replica(group);
         if (replica !== undefined) oracle.check(replica);
         oracle.throwIfBroken();
       });
     }
-    this.touchedNodes.clear();
-    if (this.failure !== null) throw this.failure;
-  }
-
-  count(event: string): void {
-    this.events.set(event, (this.events.get(event) ?? 0) + 1);
   }
 }

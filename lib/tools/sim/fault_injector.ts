@@ -1,26 +1,46 @@
 /** Makes the faults of a schedule happen, and ends them all when the system is to heal. */
 
-import type { Fault } from "./faults.ts";
+import { unreachable } from "../../base/assert.ts";
+import { Counts } from "./counts.ts";
+import type {
+  Aim,
+  FaultOf,
+  LinkFaultFields,
+  MachineFaultFields,
+  SharedFault,
+  Timed,
+} from "./faults.ts";
 import type { LinkFaults } from "./link_faults.ts";
-import type { Scheduler } from "./scheduler.ts";
+import type { SimMachine } from "./sim_machine.ts";
+import type { World } from "./world.ts";
 
-export abstract class FaultInjector<Kind extends { readonly atMs: number; readonly kind: string }> {
+/** It knows the faults that all systems have; `Own`: those of one of them. */
+export abstract class FaultInjector<Own extends Timed, Machine extends SimMachine> {
   /** Kinds of faults that really happened, with how often. */
-  protected readonly fired = new Map<string, number>();
+  protected readonly fired = new Counts();
   private healed = false;
 
-  constructor(private readonly scheduler: Scheduler, private readonly links: LinkFaults) {}
+  constructor(private readonly world: World<Machine>, private readonly links: LinkFaults) {}
 
   /** Whether the fault found something to act on. */
-  protected abstract inject(fault: Kind): boolean;
+  protected abstract inject(fault: Own | SharedFault): boolean;
 
-  /** What disks, the network and the system itself have counted. */
-  protected abstract otherCounts(): ReadonlyMap<string, number>[];
+  /** The machine that a fault names, or the one that leads a group. */
+  protected abstract machineOf(fault: Aim): Machine;
 
-  schedule(faults: readonly Kind[]): void {
+  /** Of all machines, as faults of links number them. */
+  protected abstract names(): readonly string[];
+
+  /**
+   * Durable bytes of a file (or, for null, any) are about to change: whether one good copy stays
+   * of everything that they belong to.
+   */
+  protected abstract damage(machine: Machine, path: string | null): boolean;
+
+  schedule(faults: readonly (Own | SharedFault)[]): void {
     for (const fault of faults) {
-      this.scheduler.at(fault.atMs, `fault ${fault.kind}`, () => {
-        if (this.inject(fault)) this.count(fault.kind);
+      this.world.scheduler.at(fault.atMs, `fault ${fault.kind}`, () => {
+        if (this.inject(fault)) this.fired.add(fault.kind);
       });
     }
   }
@@ -29,23 +49,35 @@ export abstract class FaultInjector<Kind extends { readonly atMs: number; readon
   heal(): void {
     this.healed = true;
     this.links.heal();
+    for (const machine of this.world.machines) {
+      machine.heal();
+      this.world.restart(machine);
+    }
   }
 
   /** Counts of everything that fired. */
   report(): Record<string, number> {
     const all = new Map(this.fired);
-    for (const source of this.otherCounts()) {
+    const disks = this.world.machines.map(({ disk }) => disk.faultsFired);
+    for (const source of [this.links.faultsFired, this.world.events, ...disks]) {
       for (const [name, count] of source) all.set(name, Math.max(count, all.get(name) ?? 0));
     }
     return Object.fromEntries([...all].sort(([left], [right]) => left < right ? -1 : 1));
   }
 
-  /** `names`: of the machines, as the fault numbers them. */
-  protected onLinks(
-    fault: Extract<Fault, { kind: "partition" | "clog" }>,
-    names: readonly string[],
-  ): boolean {
+  protected injectShared(fault: SharedFault): boolean {
+    if (fault.kind === "partition" || fault.kind === "clog") return this.onLinks(fault);
+    if (fault.kind === "starve") {
+      for (const number of fault.nodes) this.starve(this.world.machines[number], fault);
+      return true;
+    }
+    const machine = this.machineOf(fault);
+    return machine.running && this.onMachine(machine, fault);
+  }
+
+  private onLinks(fault: FaultOf<LinkFaultFields>): boolean {
     const { links } = this;
+    const names = this.names();
     const named = fault.links.map(([from, to]) => [names[from], names[to]] as const);
     for (const link of named) {
       if (fault.kind === "clog") links.clog(...link, fault.extraMs);
@@ -60,14 +92,90 @@ export abstract class FaultInjector<Kind extends { readonly atMs: number; readon
     return named.length > 0;
   }
 
+  private onMachine(machine: Machine, fault: FaultOf<MachineFaultFields>): boolean {
+    const { process, disk } = machine;
+    switch (fault.kind) {
+      case "crash":
+      case "power": {
+        const crash = () =>
+          this.world.crash(machine, fault.kind === "power" ? "power" : "kill", fault.forMs);
+        if (fault.promised) machine.afterPromise(crash);
+        else crash();
+        return true;
+      }
+      case "pause":
+        process.pause();
+        this.later(fault.forMs, () => process.resume());
+        return true;
+      case "clock":
+        machine.jumpClock(fault.byMs);
+        return true;
+      case "slow_disk":
+        disk.setSlow(fault.extraMs);
+        this.later(fault.forMs, () => disk.setSlow(0));
+        return true;
+      case "disk_full":
+        disk.fill(fault.freeBytes);
+        this.later(fault.forMs, () => disk.setCapacity(null));
+        return true;
+      case "sync_error":
+        disk.failSyncs(1);
+        return true;
+      case "read_error":
+        if (!this.damage(machine, null)) return false;
+        disk.failReads(1);
+        return true;
+      case "rot":
+        return this.rot(machine, fault.place, fault.mask);
+      case "misdirected_write":
+        if (!this.damage(machine, null)) return false;
+        disk.misdirectWrite(fault.how);
+        return true;
+      case "wipe":
+        if (!this.damage(machine, null)) return false;
+        this.world.rebuild(machine, fault.forMs);
+        return true;
+      default:
+        return unreachable(fault);
+    }
+  }
+
+  /** Stops and continues a process, whichever runs on the machine, until the time is over. */
+  private starve(
+    machine: Machine,
+    { forMs, onMs, offMs }: Extract<SharedFault, { kind: "starve" }>,
+  ): void {
+    const { scheduler } = this.world;
+    const untilMs = scheduler.nowMs + forMs;
+    const stop = () => {
+      const { process } = machine;
+      process.pause();
+      this.later(offMs, () => {
+        process.resume();
+        if (scheduler.nowMs < untilMs) this.later(onMs, stop);
+      });
+    };
+    stop();
+  }
+
+  private rot(machine: Machine, place: number, mask: number): boolean {
+    const files = machine.disk.durableFiles();
+    let at = Math.floor(place * files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0));
+    for (const { path, sizeBytes } of files) {
+      if (at >= sizeBytes) at -= sizeBytes;
+      else {
+        if (!this.damage(machine, path)) return false;
+        machine.disk.rot(path, at, mask);
+        return true;
+      }
+    }
+    return false;
+  }
+
   /** Ends a fault after a while, unless everything was healed before. */
   protected readonly later = (afterMs: number, end: () => void): void => {
-    this.scheduler.after(afterMs, "fault ends", () => {
+    this.world.scheduler.after(afterMs, "fault ends", () => {
       if (!this.healed) end();
     });
   };
-
-  protected count(kind: string): void {
-    this.fired.set(kind, (this.fired.get(kind) ?? 0) + 1);
-  }
 }

@@ -19,83 +19,97 @@ import {
   type SimOptions,
   STARVE_SALT,
   VICTIMS_SALT,
+  type WorldOptions,
 } from "./options.ts";
 
 /** How many there are of what a fault may name, and what makes it long or short. */
 type Sizes = Pick<SimOptions, "nodes" | "groups" | "electionTimeoutMs" | "victims">;
 
 /** Nodes are numbered from 0, groups too. All times are virtual milliseconds. */
-export type Fault =
+export interface Timed {
+  readonly kind: string;
+  readonly atMs: number;
+}
+
+/** The faults of a table that has the other fields of each kind. */
+export type FaultOf<Fields, Kind extends keyof Fields = keyof Fields> = {
+  [One in Kind]: Readonly<{ kind: One; atMs: number } & Fields[One]>;
+}[Kind];
+
+/** `leaderOf`: not that node but the leader of a group. */
+export interface Aim {
+  readonly node: number;
+  readonly leaderOf?: number | null;
+}
+
+export interface MachineFaultFields {
   /**
-   * A process ends, by SIGKILL or together with its machine's power, and starts again. `leaderOf`:
-   * not that node but the leader of a group. `promised`: not now but just after it next sent a vote
+   * A process ends by SIGKILL and starts again. `promised`: not now but just after it next sent a vote
    * or an acknowledgement, when whatever it should have synced before is missing most; or just after
    * it stored a snapshot that its log has not adopted.
    */
-  | {
-    readonly kind: "crash" | "power";
-    atMs: number;
-    node: number;
-    leaderOf: number | null;
-    promised: boolean;
-    forMs: number;
-  }
-  | { readonly kind: "pause"; atMs: number; node: number; leaderOf: number | null; forMs: number }
-  /** Processors that are short: processes run for `onMs` and stop for `offMs`, in turns. */
-  | {
-    readonly kind: "starve";
-    atMs: number;
-    nodes: number[];
-    forMs: number;
-    onMs: number;
-    offMs: number;
-  }
-  /** Directed links, `[from, to]`, that carry nothing. */
-  | { readonly kind: "partition"; atMs: number; forMs: number; links: Link[]; shape: Shape }
-  /** Directed links that deliver late. */
-  | { readonly kind: "clog"; atMs: number; forMs: number; links: Link[]; extraMs: number }
-  | { readonly kind: "clock"; atMs: number; node: number; byMs: number }
-  | { readonly kind: "slow_disk"; atMs: number; node: number; forMs: number; extraMs: number }
-  | { readonly kind: "disk_full"; atMs: number; node: number; forMs: number; freeBytes: number }
-  | { readonly kind: "sync_error" | "read_error"; atMs: number; node: number }
+  crash: Aim & { promised: boolean; forMs: number };
+  /** The same together with its machine's power. */
+  power: Aim & { promised: boolean; forMs: number };
+  pause: Aim & { forMs: number };
+  clock: { node: number; byMs: number };
+  slow_disk: { node: number; forMs: number; extraMs: number };
+  disk_full: { node: number; forMs: number; freeBytes: number };
+  sync_error: { node: number };
+  read_error: { node: number };
   /** `place` from 0 to 1 chooses among all durable bytes of the node. */
-  | { readonly kind: "rot"; atMs: number; node: number; place: number; mask: number }
-  | { readonly kind: "misdirected_write"; atMs: number; node: number; how: "lost" | "elsewhere" }
+  rot: { node: number; place: number; mask: number };
+  misdirected_write: { node: number; how: "lost" | "elsewhere" };
   /** The node loses its disk and returns under a new identity. */
-  | { readonly kind: "wipe"; atMs: number; node: number; forMs: number }
+  wipe: { node: number; forMs: number };
+}
+
+export interface LinkFaultFields {
+  /** Directed links that carry nothing. */
+  partition: { forMs: number; links: Link[]; shape: Shape };
+  /** Directed links that deliver late. */
+  clog: { forMs: number; links: Link[]; extraMs: number };
+}
+
+/** What all systems have. */
+export interface SharedFields extends MachineFaultFields, LinkFaultFields {
+  /** Processors that are short: processes run for `onMs` and stop for `offMs`, in turns. */
+  starve: { nodes: number[]; forMs: number; onMs: number; offMs: number };
+}
+
+/** What groups on bare hosts have beside that. */
+interface Fields extends SharedFields {
   /** The directory of a group is removed while the node is down. */
-  | { readonly kind: "delete_group"; atMs: number; node: number; group: number; forMs: number }
+  delete_group: { node: number; group: number; forMs: number };
   /** The disk is copied while the node runs, and the copy is put back some time later. */
-  | { readonly kind: "put_back"; atMs: number; node: number; afterMs: number; forMs: number }
+  put_back: { node: number; afterMs: number; forMs: number };
   /**
    * A node's connections to the others are reset and cannot be made again for a while, although all
    * processes live.
    */
-  | { readonly kind: "reset"; atMs: number; node: number; leaderOf: number | null; forMs: number }
+  reset: Aim & { forMs: number };
   /**
    * A broker finds that its replica of a group has rotted and closes it; `unheard`: the others are
    * not notified.
    */
-  | { readonly kind: "quarantine"; atMs: number; node: number; group: number; unheard: boolean }
+  quarantine: { node: number; group: number; unheard: boolean };
   /** The process ends after it stored the next snapshot that it receives, and before it adopts it. */
-  | { readonly kind: "unadopted"; atMs: number; node: number; forMs: number }
+  unadopted: { node: number; forMs: number };
   /** A replica's state loses the effect of a command, while it follows. */
-  | { readonly kind: "diverge"; atMs: number; node: number; group: number }
+  diverge: { node: number; group: number };
   /** A server is restarted, and its reads are answered under a lease from then on, or not. */
-  | {
-    readonly kind: "reads";
-    readonly atMs: number;
-    readonly node: number;
-    readonly leases: boolean;
-    readonly forMs: number;
-  }
+  reads: { node: number; leases: boolean; forMs: number };
   /** A group's membership is asked to be these nodes. */
-  | { readonly kind: "membership"; atMs: number; group: number; voters: number[] }
-  | { readonly kind: "transfer"; atMs: number; group: number; to: number }
+  membership: { group: number; voters: number[] };
+  transfer: { group: number; to: number };
   /** A group of a bank or a store gets the next level. */
-  | { readonly kind: "level"; atMs: number; group: number }
+  level: { group: number };
   /** A broker hears of the next level: groups get it when it leads them and they are written to. */
-  | { readonly kind: "heard_level"; atMs: number; node: number };
+  heard_level: { node: number };
+}
+
+export type SharedFault = FaultOf<SharedFields>;
+export type Fault<Kind extends keyof Fields = keyof Fields> = FaultOf<Fields, Kind>;
 
 export type Link = readonly [from: number, to: number];
 
@@ -122,14 +136,24 @@ export function scheduleOf(seed: number, options: SimOptions): Fault[] {
     ...raises(seed, options),
     ...options.replacesMajority ? replacedMajority(random.fork(), victim, options.nodes) : [],
   ];
-  const inOrder = () => faults.sort((left, right) => left.atMs - right.atMs);
-  if (options.faultEveryMs === null || kinds.length === 0) return inOrder();
-  let atMs = options.electionTimeoutMs;
-  for (;;) {
-    atMs += Math.ceil(random.next() * 2 * options.faultEveryMs);
-    if (atMs >= options.faultsMs) return inOrder();
-    faults.push(drawFault(random, random.pick(kinds), atMs, victims(), options));
+  const draw = (atMs: number) => drawFault(random, random.pick(kinds), atMs, victims(), options);
+  return withDrawn(faults, random, options.electionTimeoutMs, { ...options, kinds }, draw);
+}
+
+/** `faults` and those that are drawn one after the other from `fromMs` on, in the order of their times. */
+export function withDrawn<Made extends Timed>(
+  faults: Made[],
+  random: Prng,
+  fromMs: number,
+  { faultEveryMs, faultsMs, kinds }: WorldOptions & { readonly kinds: readonly string[] },
+  draw: (atMs: number) => Made,
+): Made[] {
+  for (let atMs = fromMs; faultEveryMs !== null && kinds.length > 0;) {
+    atMs += Math.ceil(random.next() * 2 * faultEveryMs);
+    if (atMs >= faultsMs) break;
+    faults.push(draw(atMs));
   }
+  return faults.sort((left, right) => left.atMs - right.atMs);
 }
 
 /** Gives the node that the next damage hits. */
@@ -165,10 +189,8 @@ function rollingRestarts(seed: number, options: SimOptions): Fault[] {
 /** A few times in which some or all nodes get only a part of their processors. */
 export function starvations(
   seed: number,
-  options: Pick<SimOptions, "faultEveryMs" | "electionTimeoutMs" | "faultsMs" | "nodes"> & {
-    readonly kinds: readonly string[];
-  },
-): Extract<Fault, { kind: "starve" }>[] {
+  options: WorldOptions & { readonly nodes: number; readonly kinds: readonly string[] },
+): Fault<"starve">[] {
   if (!options.kinds.includes("starve") || options.faultEveryMs === null) return [];
   const random = new Prng(seed ^ STARVE_SALT);
   const { electionTimeoutMs, faultsMs, nodes } = options;
@@ -286,13 +308,11 @@ export function drawFault(
     case "power":
       return { kind, atMs, node, leaderOf: leaderOf(), promised: random.chance(0.3), forMs };
     case "pause":
-      return { kind, atMs, node, leaderOf: leaderOf(), forMs };
-    case "wipe":
-      return { kind, atMs, node, forMs };
-    case "unadopted":
-      return { kind, atMs, node, forMs };
     case "reset":
       return { kind, atMs, node, leaderOf: leaderOf(), forMs };
+    case "wipe":
+    case "unadopted":
+      return { kind, atMs, node, forMs };
     case "quarantine":
       return { kind, atMs, node, group: random.below(groups), unheard: random.chance(0.5) };
     case "partition": {

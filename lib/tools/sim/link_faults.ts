@@ -1,6 +1,10 @@
 /** Faults of directed links: cuts, which carry nothing, and clogs, which deliver late. */
 
+import { Counts } from "./counts.ts";
+
 export class LinkFaults {
+  /** What was lost, repeated and cut so far. */
+  readonly faultsFired = new Counts();
   private readonly cuts = new Set<string>();
   private readonly clogs = new Map<string, number>();
 

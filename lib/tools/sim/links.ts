@@ -15,8 +15,6 @@ export interface LinkQuality {
 export const goodLinks: LinkQuality = { loss: 0, delayMs: [0.1, 0.3], chop: 0 };
 
 export class Links extends LinkFaults {
-  /** Segments lost and links cut so far. */
-  readonly faultsFired = new Map<string, number>();
   private readonly down = new Set<string>();
 
   constructor(private readonly random: Prng, private quality: LinkQuality = goodLinks) {
@@ -41,7 +39,7 @@ export class Links extends LinkFaults {
   carries(from: string, to: string): boolean {
     if (this.down.has(from) || this.down.has(to)) return false;
     if (!this.isCut(from, to)) return true;
-    this.fired("cut");
+    this.faultsFired.add("cut");
     return false;
   }
 
@@ -54,16 +52,12 @@ export class Links extends LinkFaults {
   losses(): number {
     let count = 0;
     while (count < 6 && this.quality.loss > 0 && this.random.chance(this.quality.loss)) count += 1;
-    if (count > 0) this.fired("loss");
+    if (count > 0) this.faultsFired.add("loss");
     return count;
   }
 
   /** Whether the present read gives only a part of what there is. */
   chops(): boolean {
     return this.quality.chop > 0 && this.random.chance(this.quality.chop);
-  }
-
-  private fired(fault: string): void {
-    this.faultsFired.set(fault, (this.faultsFired.get(fault) ?? 0) + 1);
   }
 }

@@ -72,9 +72,6 @@ interface Connection {
 }
 
 export class SimNetwork extends LinkFaults {
-  readonly scheduler: Scheduler;
-  /** Frames lost, repeated and cut so far. */
-  readonly faultsFired = new Map<string, number>();
   /**
    * Whether others notice at once that a process has ended, because its connections close. Otherwise
    * only its silence shows it, as when a machine loses power.
@@ -82,18 +79,18 @@ export class SimNetwork extends LinkFaults {
   announcesEnds = true;
   /** Shown everything that is sent. It must change nothing. */
   onCarry: ((carried: Carried) => void) | null = null;
-  private readonly random: Prng;
-  private options: LinkOptions;
+
   private readonly listening = new Map<string, SimEndpoint>();
   private readonly endpoints: SimEndpoint[] = [];
   /** When the last frame of a link arrives, where frames may not overtake. */
   private readonly lastArrivalMs = new Map<string, number>();
 
-  constructor(scheduler: Scheduler, random: Prng, options: LinkOptions = perfectLink) {
+  constructor(
+    readonly scheduler: Scheduler,
+    private readonly random: Prng,
+    private options: LinkOptions = perfectLink,
+  ) {
     super();
-    this.scheduler = scheduler;
-    this.random = random;
-    this.options = options;
   }
 
   /** Changes loss, replay and delay of every link, such as to heal the network. */
@@ -190,7 +187,7 @@ export class SimNetwork extends LinkFaults {
     const drop = (fault: string) => {
       show(null, fault);
       if (this.scheduler.traced) this.scheduler.note(`${fault} ${label} ${link} ${details()}`);
-      this.fired(fault);
+      this.faultsFired.add(fault);
       ended();
     };
     if (this.isCut(from.name, to.name)) return drop("cut");
@@ -210,7 +207,7 @@ export class SimNetwork extends LinkFaults {
     this.scheduler.after(delayMs, `${label} ${link}`, arrival, details);
     // A call's connection is its own: its request is carried out once or never.
     if (label === "frame" && this.random.chance(this.options.replay)) {
-      this.fired("replay");
+      this.faultsFired.add("replay");
       const laterMs = delayMs + this.random.next() * this.options.replayDelayMs;
       show(laterMs, null);
       this.scheduler.after(laterMs, `${label} again ${link}`, land, details);
@@ -219,9 +216,11 @@ export class SimNetwork extends LinkFaults {
 
   /** @internal Lets an endpoint dial the peers that it has no connection to, after a moment. */
   redialSoon(endpoint: SimEndpoint): void {
-    endpoint.process.after(1 + this.random.next() * REDIAL_MS, "dial", () => {
-      endpoint.dial((address) => this.listening.get(address) ?? null);
-    });
+    endpoint.process.after(
+      1 + this.random.next() * REDIAL_MS,
+      "dial",
+      () => endpoint.dial(this.listening),
+    );
   }
 
   private close(endpoint: SimEndpoint): void {
@@ -232,9 +231,7 @@ export class SimNetwork extends LinkFaults {
     // The others notice the closed connection and dial at once.
     for (const other of this.endpoints) {
       if (!other.isConnectedTo(endpoint)) continue;
-      other.process.after(this.delayMs(), "closed", () => {
-        other.dial((address) => this.listening.get(address) ?? null);
-      });
+      other.process.after(this.delayMs(), "closed", () => other.dial(this.listening));
     }
   }
 
@@ -251,32 +248,25 @@ export class SimNetwork extends LinkFaults {
     this.lastArrivalMs.set(link, atMs);
     return atMs - this.scheduler.nowMs;
   }
-
-  private fired(fault: string): void {
-    this.faultsFired.set(fault, (this.faultsFired.get(fault) ?? 0) + 1);
-  }
 }
 
 /** One process's port: its peers' frames and its clients' requests. */
 export class SimEndpoint implements PeerTransport {
-  readonly self: ReplicaId;
-  readonly process: SimProcess;
-  readonly address: string;
   /** Called for each call under way when the connection is gone. */
   readonly calls = new Set<() => void>();
   /** Group whose frames are lost when they leave; null: none is. */
   muted: string | null = null;
-  private readonly network: SimNetwork;
+
   private handler: PeerHandler | null = null;
   private requestHandler: RequestHandler | null = null;
   private readonly connections = new Map<ReplicaId, Connection>();
 
-  constructor(network: SimNetwork, process: SimProcess, self: ReplicaId, address: string) {
-    this.network = network;
-    this.process = process;
-    this.self = self;
-    this.address = address;
-  }
+  constructor(
+    private readonly network: SimNetwork,
+    readonly process: SimProcess,
+    readonly self: ReplicaId,
+    readonly address: string,
+  ) {}
 
   setHandler(handler: PeerHandler): void {
     this.handler = handler;
@@ -333,10 +323,10 @@ export class SimEndpoint implements PeerTransport {
   }
 
   /** @internal Makes the connections that can be made, and reports those that are lost. */
-  dial(listening: (address: string) => SimEndpoint | null): void {
+  dial(listening: ReadonlyMap<string, SimEndpoint>): void {
     let again = false;
     for (const [peer, connection] of this.connections) {
-      const found = listening(connection.address);
+      const found = listening.get(connection.address) ?? null;
       if (found !== null && !this.canReach(found)) {
         again ||= found !== connection.to;
         continue;

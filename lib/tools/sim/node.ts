@@ -17,6 +17,7 @@ import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
 import { isBatch } from "../../queue/partition/commands.ts";
+import type { Counts } from "./counts.ts";
 import { HostedGroups } from "./hosted_groups.ts";
 import { lostByWrite } from "./journal_audit.ts";
 import type { SimEndpoint, SimNetwork } from "./network.ts";
@@ -37,14 +38,13 @@ export interface SimGroup {
 }
 
 /** What a node shares with the rest of the simulation. */
-export interface World extends MachineWorld<SimNode> {
+export interface Surroundings extends MachineWorld<SimNode> {
   readonly network: SimNetwork;
   readonly options: SimOptions;
   readonly system: HostedSystem;
   readonly groups: readonly SimGroup[];
   readonly nodes: readonly SimNode[];
-  /** Something worth counting happened. */
-  count(event: string): void;
+  readonly events: Counts;
 }
 
 export class SimNode extends SimMachine {
@@ -74,9 +74,9 @@ export class SimNode extends SimMachine {
   /** Strikes once, when a snapshot of a leader is stored and not adopted. */
   onReceived: (() => void) | null = null;
 
-  constructor(readonly number: number, private readonly world: World, random: Prng) {
+  constructor(readonly number: number, private readonly world: Surroundings, random: Prng) {
     const { options } = world;
-    super(`n${number + 1}`, world.scheduler, options, random);
+    super(`n${number + 1}`, world, options, random);
     this.leases = options.leases;
     if (options.isCompacted === true) this.wantedLevel = HIGHEST_LEVEL;
     this.address = `${this.name}:7000`;
@@ -90,7 +90,7 @@ export class SimNode extends SimMachine {
     });
   }
 
-  get running(): boolean {
+  override get running(): boolean {
     return this.host !== null;
   }
 
@@ -220,7 +220,7 @@ export class SimNode extends SimMachine {
       this.forgetting.delete(name);
       this.diverged.add(name);
       this.parts[at].distrust?.();
-      this.world.count("diverged");
+      this.world.events.add("diverged");
     });
   }
 
@@ -250,10 +250,10 @@ export class SimNode extends SimMachine {
     this.forgetting.add(this.world.groups[at].name);
   }
 
-  /** Faults that wait for their moment do not happen any more. */
-  heal(): void {
+  override heal(): void {
     this.forgetting.clear();
     this.onReceived = null;
+    super.heal();
   }
 
   /** Whether a fault made the state of a group here wrong; without `group`, of any. */
@@ -269,13 +269,13 @@ export class SimNode extends SimMachine {
   /** The replica of a group takes no part any more, and the others of this node go on. */
   private quarantine(group: string, error: TrilogError): void {
     const explained = error.code === "diverged" ? this.hasDiverged(group) : this.mayBeLost(group);
-    // Where no majority agrees, the operator decides; see `Cluster.stopped`.
+    // Where no majority agrees, the operator decides; see `Cluster.recover`.
     if (!explained && error.code === "diverged") return this.exit(error);
     if (!explained) return this.exit(new Error(`undamaged, but ${error.message}`));
-    if (error.code === "diverged") this.world.count("divergence caught");
+    if (error.code === "diverged") this.world.events.add("divergence caught");
     this.hosted.quarantined.add(group);
     this.services.delete(group);
-    this.world.count("quarantined");
+    this.world.events.add("quarantined");
   }
 
   /** The group has let the former replica go: a blank one may take part from `rejoinFence` on. */
@@ -288,7 +288,7 @@ export class SimNode extends SimMachine {
       oracle.begunAgain(this.id);
       this.parts[at] = this.world.system.open(at);
       this.openReplica(at, store);
-      this.world.count("begun again");
+      this.world.events.add("begun again");
     } catch (error) {
       if (!(error instanceof TrilogError) || error.code !== "disk_full") this.exit(error);
     }
@@ -308,13 +308,6 @@ export class SimNode extends SimMachine {
     return group === undefined ? this.removed.size > 0 : this.removed.has(group);
   }
 
-  /** The process is gone; `power`: and so may be what it had not synced. */
-  stop(kind: "kill" | "power"): void {
-    this.process.kill();
-    this.host = null;
-    this.disk.crash(kind);
-  }
-
   /** A copy of what the disk holds now; call it between processes to put that back. */
   copyDisk(): () => void {
     const copy = this.disk.snapshotState();
@@ -327,8 +320,8 @@ export class SimNode extends SimMachine {
     };
   }
 
-  /** The disk is a new one, and with it comes a new identity. Between processes only. */
-  renew(): void {
+  /** With a new disk comes a new identity. */
+  override wipe(): void {
     this.disk.wipe();
     this.hosted.forget();
     this.removed.clear();
@@ -338,13 +331,8 @@ export class SimNode extends SimMachine {
     this.damaged = false;
   }
 
-  protected override ran(): void {
-    this.world.touched(this);
-  }
-
-  protected override ended(error: unknown): void {
+  protected override unload(): void {
     this.host = null;
-    this.world.ended(this, error);
   }
 
   /** The log of a group; null where its replica takes no part. */
@@ -370,7 +358,7 @@ export class SimNode extends SimMachine {
     const { hardState, last } = store.recovered;
     const amnesia = group.oracle.reopened(this.id, hardState, last);
     if (amnesia === null) return store;
-    this.world.count(this.isAccused(group, hardState, last) ? "amnesia accused" : "amnesia");
+    this.world.events.add(this.isAccused(group, hardState, last) ? "amnesia accused" : "amnesia");
     // Rot in the last record before a stop cannot be distinguished from a write that was never synced, nor
     // an old copy from one that peers have forgotten.
     if (this.damaged) throw new TrilogError("corrupt", amnesia);

@@ -14,23 +14,20 @@ interface Held {
 }
 
 export class SimProcess {
-  readonly scheduler: Scheduler;
-  /** Node name; a restarted node is a new process of the same name. */
-  readonly name: string;
   private state: "running" | "paused" | "dead" = "running";
   private held: Held[] = [];
   /** Until when a synchronous call keeps the process from anything else. */
   private busyUntilMs = 0;
   private readonly killHooks: (() => void)[] = [];
   private readonly runHooks: (() => void)[] = [];
-  private readonly onThrow: (thrown: unknown) => void;
 
-  /** `onThrow` takes what the process's code threw; by default it ends the simulation. */
-  constructor(scheduler: Scheduler, name: string, onThrow: (thrown: unknown) => void = rethrow) {
-    this.scheduler = scheduler;
-    this.name = name;
-    this.onThrow = onThrow;
-  }
+  constructor(
+    readonly scheduler: Scheduler,
+    /** Node name; a restarted node is a new process of the same name. */
+    readonly name: string,
+    /** Takes what the process's code threw; by default it ends the simulation. */
+    private readonly onThrow: (thrown: unknown) => void = rethrow,
+  ) {}
 
   get alive(): boolean {
     return this.state !== "dead";

@@ -5,10 +5,10 @@
 
 import type { Prng } from "../../base/prng.ts";
 import { SimClock } from "./clock.ts";
-import { SimDisk } from "./disk.ts";
+import { type CrashKind, SimDisk } from "./disk.ts";
+import type { WorldOptions } from "./options.ts";
 import { SimProcess } from "./process.ts";
 import type { Scheduler } from "./scheduler.ts";
-import type { WorldOptions } from "./world_options.ts";
 
 /** From a promise to the fault that waited for it: shorter than any sync. */
 const PROMISE_MS = 0.02;
@@ -33,40 +33,53 @@ export abstract class SimMachine {
 
   constructor(
     readonly name: string,
-    private readonly scheduler: Scheduler,
+    private readonly surroundings: MachineWorld<SimMachine>,
     private readonly options: WorldOptions,
     protected readonly random: Prng,
   ) {
     const { clockError, syncMs } = options;
     this.clockRate = 1 + (2 * random.next() - 1) * clockError;
     this.wallOffsetMs = random.between(-5_000, 5_000);
-    this.process = new SimProcess(scheduler, name);
+    this.process = new SimProcess(surroundings.scheduler, name);
     this.process.kill();
     this.disk = new SimDisk(this.process, random.fork(), { syncMs, capacityBytes: null });
     this.clock = this.newClock();
   }
 
-  /** Something ran in the process. */
-  protected abstract ran(): void;
+  abstract get running(): boolean;
 
-  /** The process has ended by itself. */
-  protected abstract ended(error: unknown): void;
+  /** The disk is a new one. Between processes only. */
+  abstract wipe(): void;
+
+  /** The process has ended: nothing of its program is left. */
+  protected abstract unload(): void;
+
+  /** The process is gone; `power`: and so may be what it had not synced. */
+  stop(kind: CrashKind): void {
+    this.process.kill();
+    this.unload();
+    this.disk.crash(kind);
+  }
+
+  /** Faults end, and those that wait for their moment do not happen any more. */
+  heal(): void {
+    this.process.resume();
+    this.disk.heal();
+  }
 
   /** Ends the process by an error of its own; one that was replaced already has ended before. */
   protected exit(error: unknown, process: SimProcess = this.process): void {
     if (!process.alive || process !== this.process) return;
     process.kill();
-    this.ended(error);
+    this.unload();
+    this.surroundings.ended(this, error);
   }
 
   /** A new process begins on what the disk holds. */
   protected newProcess(): SimProcess {
-    const process = new SimProcess(
-      this.scheduler,
-      this.name,
-      (thrown) => this.exit(thrown, process),
-    );
-    process.onRun(() => this.ran());
+    const { scheduler } = this.surroundings;
+    const process = new SimProcess(scheduler, this.name, (thrown) => this.exit(thrown, process));
+    process.onRun(() => this.surroundings.touched(this));
     this.onPromise = null;
     this.process = process;
     this.disk.attach(process);

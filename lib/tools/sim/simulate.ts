@@ -3,13 +3,12 @@
  * nothing. The seed decides everything; see DESIGN.md.
  */
 
-import type { DeploymentFault } from "./deployment/faults.ts";
-import { deploymentScheduleOf } from "./deployment/faults.ts";
-import { serverOptionsOf } from "./deployment/growth.ts";
+import { type DeploymentFault, deploymentScheduleOf } from "./deployment/faults.ts";
 import {
   DEPLOYMENT_FAULT_KINDS,
   type DeploymentFaultKind,
   deploymentOptionsOf,
+  serverOptionsOf,
 } from "./deployment/options.ts";
 import { DeploymentSimulation, MICROTASK_TURNS } from "./deployment/simulation.ts";
 import { type Fault, scheduleOf } from "./faults.ts";
@@ -22,20 +21,32 @@ import {
   type SystemName,
 } from "./options.ts";
 import { BrokenInvariant } from "./oracle.ts";
-import type { SimResult } from "./outcome.ts";
 import { Rejections } from "./rejections.ts";
 import { Scheduler } from "./scheduler.ts";
 import { optionsOf } from "./seed_options.ts";
 import { NoProgress, type Simulation } from "./simulation.ts";
+import type { Operations } from "./system.ts";
 import type { TlaWriter } from "./tla_trace.ts";
 
-export type { SimResult } from "./outcome.ts";
+export interface SimResult {
+  readonly seed: number;
+  /** An invariant broke, nothing went on after healing, or a node's code failed. */
+  readonly outcome: "ok" | "invariant" | "no_progress" | "crash";
+  /** What failed, for people; empty when nothing did. */
+  readonly detail: string;
+  readonly traceHash: string;
+  readonly steps: number;
+  /** Virtual milliseconds. */
+  readonly virtualMs: number;
+  /** Kinds of faults that the seed, or the caller, allowed. */
+  readonly kinds: readonly string[];
+  /** How often each kind of fault really happened. */
+  readonly faultsFired: Readonly<Record<string, number>>;
+  readonly operations: Operations;
+}
 
 export type AnyFault = Fault | DeploymentFault;
 export type AnyFaultKind = FaultKind | DeploymentFaultKind;
-
-/** Options that every system has. */
-type CommonOptions = Partial<Pick<SimOptions, "faultsMs" | "faultEveryMs">>;
 
 export interface SimOverrides {
   readonly options?: Partial<Omit<SimOptions, "system" | "kinds">> & {
@@ -57,53 +68,37 @@ export interface Plan {
   readonly faultsMs: number;
   /** Kinds of faults that are switched on. */
   readonly kinds: readonly AnyFaultKind[];
-  readonly start: (
-    faults: readonly AnyFault[],
-  ) => { scheduler: Scheduler; simulation: Simulation<unknown, unknown> };
+  readonly start: () => Simulation<unknown, unknown>;
 }
 
 /** The plan of a seed. */
 export function planOf(seed: number, { options: given = {}, faults }: SimOverrides = {}): Plan {
   const { system = "atm", kinds, ...rest } = given;
+  const among = <Kind extends AnyFaultKind>(known: readonly Kind[]) =>
+    kinds && { kinds: known.filter((kind) => kinds.includes(kind)) };
   if (isDeployment(system)) {
     const { faultsMs, faultEveryMs } = rest;
-    const common: CommonOptions = {
+    const options = (system === "cluster" ? deploymentOptionsOf : serverOptionsOf)(seed, {
       ...(faultsMs === undefined ? {} : { faultsMs }),
       ...(faultEveryMs === undefined ? {} : { faultEveryMs }),
-    };
-    const own = DEPLOYMENT_FAULT_KINDS.filter((kind) => kinds?.includes(kind));
-    const overrides = kinds === undefined ? common : { ...common, kinds: own };
-    const options = (system === "cluster" ? deploymentOptionsOf : serverOptionsOf)(seed, overrides);
-    return {
-      faults: faults ?? deploymentScheduleOf(seed, options),
-      faultsMs: options.faultsMs,
-      kinds: options.kinds,
-      start: (faults) => {
-        const scheduler = new Scheduler(MICROTASK_TURNS);
-        const own = faults as readonly DeploymentFault[];
-        return { scheduler, simulation: new DeploymentSimulation(seed, options, own, scheduler) };
-      },
-    };
+      ...among(DEPLOYMENT_FAULT_KINDS),
+    });
+    const own = faults as DeploymentFault[] ?? deploymentScheduleOf(seed, options);
+    const start = () =>
+      new DeploymentSimulation(seed, options, own, new Scheduler(MICROTASK_TURNS));
+    return { ...options, faults: own, start };
   }
-  const own = FAULT_KINDS.filter((kind) => kinds?.includes(kind));
-  const overrides = kinds === undefined ? { ...rest, system } : { ...rest, system, kinds: own };
-  const options = optionsOf(seed, overrides);
-  return {
-    faults: faults ?? scheduleOf(seed, options),
-    faultsMs: options.faultsMs,
-    kinds: options.kinds,
-    start: (faults) => {
-      const scheduler = new Scheduler();
-      const own = faults as readonly Fault[];
-      return { scheduler, simulation: new GroupSimulation(seed, options, own, scheduler) };
-    },
-  };
+  const options = optionsOf(seed, { ...rest, system, ...among(FAULT_KINDS) });
+  const own = faults as Fault[] ?? scheduleOf(seed, options);
+  const start = () => new GroupSimulation(seed, options, own, new Scheduler());
+  return { ...options, faults: own, start };
 }
 
 /** Runs the simulation of a seed. Never rejects: every failure is an outcome. */
 export async function simulate(seed: number, overrides: SimOverrides = {}): Promise<SimResult> {
   const plan = planOf(seed, overrides);
-  const { scheduler, simulation } = plan.start(plan.faults);
+  const simulation = plan.start();
+  const { scheduler } = simulation;
   scheduler.onEvent = overrides.onEvent ?? null;
   if (overrides.onTla !== undefined) simulation.writeTla?.(overrides.onTla);
   const result = (outcome: SimResult["outcome"], detail: string): SimResult => ({

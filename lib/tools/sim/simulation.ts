@@ -16,7 +16,7 @@ export abstract class Simulation<Options, Fault> {
   constructor(
     protected readonly options: Options,
     protected readonly faults: readonly Fault[],
-    protected readonly scheduler: Scheduler,
+    readonly scheduler: Scheduler,
   ) {}
 
   /** Resolves when everything was done and checked. */

@@ -130,50 +130,81 @@ export class ProducerProgram {
   }
 }
 
-/** A place in a consumer group: a program dies or stops there, and another one takes over. */
-export class ConsumerSeat {
+/** A place in a group: a program dies or stops there, and another one takes over. */
+export abstract class Seat {
+  /** What ended a program that was alive. */
   failure: unknown = null;
-  private environment: ClientProcess | null = null;
-  private consumer: Consumer | null = null;
+  /** Everything is healed: programs make no more trouble of their own. */
+  isCalm = false;
+  protected environment: ClientProcess | null = null;
+  private program: { stop(): Promise<void> } | null = null;
 
   constructor(
-    private readonly deployment: Deployment,
-    readonly name: string,
-    private readonly random: Prng,
-    private readonly group: string,
-    private readonly reference: Reference,
+    protected readonly deployment: Deployment,
+    protected readonly name: string,
+    protected readonly random: Prng,
   ) {}
+
+  /** Begins the program of a new process. */
+  protected abstract launch(
+    environment: ClientProcess,
+    topics: string[],
+  ): { stop(): Promise<void> };
 
   start(): void {
     if (this.environment !== null) return;
-    const { random, deployment } = this;
-    this.environment = new ClientProcess(deployment, this.name, random.fork());
-    const topics = deployment.options.topics.map(({ name }) => name);
-    this.consumer = this.environment.client.consumer(this.group, topics, {
-      from: "earliest",
-      onBehind: "earliest",
-      autoCommitMs: random.pick([100, 1_000]),
-      sessionTimeoutMs: random.pick([1_000, 3_000]),
-      revokeMs: 1_000,
-    });
-    const { process } = this.environment;
-    this.run(this.consumer).catch((thrown) => {
-      if (process.alive) this.failure ??= thrown;
-    });
+    const { deployment, name, random } = this;
+    this.environment = new ClientProcess(deployment, name, random.fork());
+    this.program = this.launch(this.environment, deployment.options.topics.map(({ name }) => name));
   }
 
-  /** Ends the program there is and starts another one later; false where there is none. */
-  replace(how: "kill" | "stop", afterMs: number): boolean {
-    const { environment, consumer, deployment } = this;
-    if (environment === null || consumer === null) return false;
-    this.environment = this.consumer = null;
+  /** Has the program stand still for a while, or another one start after it; false where there is none. */
+  strike(how: "kill" | "stop" | "pause", forMs: number): boolean {
+    const { environment, deployment: { scheduler } } = this;
+    if (environment === null) return false;
+    if (how === "pause") {
+      environment.process.pause();
+      scheduler.after(forMs, `resume ${this.name}`, () => environment.process.resume());
+      return true;
+    }
+    this.environment = null;
     const ended = () => {
       environment.process.kill();
-      deployment.scheduler.after(afterMs, `start ${this.name}`, () => this.start());
+      scheduler.after(forMs, `start ${this.name}`, () => this.start());
     };
     if (how === "kill") ended();
-    else consumer.stop().catch(() => {}).then(ended);
+    else this.program!.stop().catch(() => {}).then(ended);
     return true;
+  }
+
+  protected failed({ process }: ClientProcess, thrown: unknown): void {
+    if (process.alive) this.failure ??= thrown;
+  }
+}
+
+/** The consumer group. */
+export const GROUP = "readers";
+
+export class ConsumerSeat extends Seat {
+  constructor(
+    deployment: Deployment,
+    name: string,
+    random: Prng,
+    private readonly reference: Reference,
+  ) {
+    super(deployment, name, random);
+  }
+
+  protected override launch(environment: ClientProcess, topics: string[]): Consumer {
+    const consumer = environment.client.consumer(GROUP, topics, {
+      from: "earliest",
+      onBehind: "earliest",
+      autoCommitMs: this.random.pick([100, 1_000]),
+      sessionTimeoutMs: this.random.pick([1_000, 3_000]),
+      revokeMs: 1_000,
+    });
+    this.run(consumer).catch((thrown) => this.failed(environment, thrown));
+    return consumer;
   }
 
   private async run(consumer: Consumer): Promise<void> {
@@ -181,7 +212,7 @@ export class ConsumerSeat {
       const message = await consumer.next();
       if (message === null) return;
       const { topic, partition, offset, value } = message;
-      this.reference.noteDelivery(this.group, topic, partition, offset, textOf(value!));
+      this.reference.noteDelivery(GROUP, topic, partition, offset, textOf(value!));
     }
   }
 }

@@ -17,8 +17,8 @@ import {
   takePartMethod,
 } from "../../../queue/protocol/mod.ts";
 import { BrokenInvariant } from "../oracle.ts";
-import { ClientProcess, readAll } from "./clients.ts";
-import type { Deployment } from "./deployment.ts";
+import { type ClientProcess, readAll, Seat } from "./clients.ts";
+import { type Deployment, numbered } from "./deployment.ts";
 import type { TopicPlan } from "./options.ts";
 import type { PartitionContent } from "./reference.ts";
 
@@ -42,28 +42,24 @@ interface Told {
   readonly aborted: Set<string>;
 }
 
-/** A place in the group: a program dies there, and another one takes over. */
-class CopierSeat {
-  private environment: ClientProcess | null = null;
+class CopierSeat extends Seat {
   private transactions = 0;
-  isCalm = false;
-  failure: unknown = null;
 
-  constructor(
-    private readonly deployment: Deployment,
-    private readonly name: string,
-    private readonly random: Prng,
-    private readonly told: Told,
-  ) {}
+  constructor(deployment: Deployment, name: string, random: Prng, private readonly told: Told) {
+    super(deployment, name, random);
+  }
 
-  start(): void {
-    const { deployment, name, random } = this;
-    const environment = this.environment = new ClientProcess(deployment, name, random.fork());
+  protected override launch(environment: ClientProcess, topics: string[]): Consumer {
     this.endanger(environment);
-    this.run(environment).catch((thrown) => {
-      if (environment.process.alive) this.failure ??= thrown;
+    const consumer = environment.client.consumer(GROUP, topics, {
+      autoCommit: false,
+      onBehind: "earliest",
+      sessionTimeoutMs: this.random.pick([1_000, 3_000]),
+      revokeMs: 1_000,
     });
+    this.run(environment, consumer).catch((thrown) => this.failed(environment, thrown));
     this.dieWithin(LONGEST_LIFE_MS, environment);
+    return consumer;
   }
 
   /** Has a program die now and then while it waits for a step of a transaction, or right after it. */
@@ -81,21 +77,12 @@ class CopierSeat {
     const { deployment: { scheduler }, name, random } = this;
     scheduler.after(random.below(mostMs), `kill ${name}`, () => {
       if (this.isCalm || this.environment !== environment) return;
-      this.environment = null;
-      environment.process.kill();
-      scheduler.after(random.below(LONGEST_BREAK_MS), `start ${name}`, () => this.start());
+      this.strike("kill", random.below(LONGEST_BREAK_MS));
     });
   }
 
-  private async run({ client, clock }: ClientProcess): Promise<void> {
-    const { random, deployment } = this;
-    const topics = deployment.options.topics.map(({ name }) => name);
-    const consumer = client.consumer(GROUP, topics, {
-      autoCommit: false,
-      onBehind: "earliest",
-      sessionTimeoutMs: random.pick([1_000, 3_000]),
-      revokeMs: 1_000,
-    });
+  private async run({ client, clock }: ClientProcess, consumer: Consumer): Promise<void> {
+    const { random } = this;
     for (;;) {
       // A slow network leaves much to do in the end.
       const batch = await consumer.nextBatch(this.isCalm ? Infinity : random.between(1, 5));
@@ -105,11 +92,7 @@ class CopierSeat {
   }
 
   /** Whether it was committed. */
-  private async copy(
-    client: Client,
-    consumer: Consumer,
-    batch: MessageBatch,
-  ): Promise<boolean> {
+  private async copy(client: Client, consumer: Consumer, batch: MessageBatch): Promise<boolean> {
     const { random, told } = this;
     const name = `${this.name}-${++this.transactions}`;
     const id = random.chance(0.5) ? { id: this.name } : {};
@@ -150,19 +133,13 @@ export class Copiers {
   private readonly told: Told = { committed: new Set(), aborted: new Set() };
 
   constructor(private readonly deployment: Deployment, count: number, random: Prng) {
-    this.seats = Array.from(
-      { length: count },
-      (_, at) => new CopierSeat(deployment, `x${at + 1}`, random.fork(), this.told),
+    this.seats = numbered("x", count).map((name) =>
+      new CopierSeat(deployment, name, random.fork(), this.told)
     );
   }
 
   get committed(): number {
     return this.told.committed.size;
-  }
-
-  /** From now on the programs live, and go on. */
-  calm(): void {
-    for (const seat of this.seats) seat.isCalm = true;
   }
 
   /**
@@ -213,11 +190,11 @@ export class Copiers {
         makers.set(source, transaction);
       }
     }
-    const [first, ...others] = copies.map(countBy);
-    for (const [transaction, count] of first) {
+    const [first, ...others] = copies.map((all) => Map.groupBy(all, (one) => one.transaction));
+    for (const [transaction, { length: count }] of first) {
       for (const other of others) {
         // It may have come to one partition a moment before the other, or after that was read.
-        const there = other.get(transaction) ?? count;
+        const there = other.get(transaction)?.length ?? count;
         demand(there === count, `of ${transaction} ${count} are here and ${there} there`);
       }
     }
@@ -226,12 +203,6 @@ export class Copiers {
     const wanted = [...committed, ...all.flatMap((counts) => [...counts.keys()])];
     return all.every((counts) => wanted.every((name) => counts.has(name)));
   }
-}
-
-function countBy(copies: readonly Copy[]): Map<string, number> {
-  const counts = new Map<string, number>();
-  for (const { transaction } of copies) counts.set(transaction, (counts.get(transaction) ?? 0) + 1);
-  return counts;
 }
 
 function demand(holds: boolean, message: string): void {

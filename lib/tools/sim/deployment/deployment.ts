@@ -6,11 +6,10 @@ import type { Prng } from "../../../base/prng.ts";
 import type { MetadataView } from "../../../queue/metadata/state.ts";
 import type { NodeInfo } from "../../../consensus/raft/types.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
-import { NodeCrash, RESTART_MS } from "../cluster.ts";
-import type { CrashKind } from "../disk.ts";
 import { Links } from "../links.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { SimStreams } from "../streams.ts";
+import { World } from "../world.ts";
 import { type Machine, METADATA_GROUP, type Surroundings } from "./machine.ts";
 import type { DeploymentOptions, Growth } from "./options.ts";
 import { BrokerMachine, ManagerMachine, ServerMachine } from "./servers.ts";
@@ -21,7 +20,7 @@ import { Oracles } from "./watched_host.ts";
 const FIRST_START_MS = 300;
 const PORT = 7000;
 
-export class Deployment implements Surroundings {
+export class Deployment extends World<Machine> implements Surroundings {
   readonly links: Links;
   readonly streams: SimStreams;
   readonly oracles = new Oracles();
@@ -30,32 +29,23 @@ export class Deployment implements Surroundings {
   /** Managers that take the places of others, or took them. */
   readonly newManagers: ManagerMachine[] = [];
   readonly brokers: readonly BrokerMachine[];
-  /** Kinds of ends that happened, for the run's report. */
-  readonly events = new Map<string, number>();
+
   /** Groups of which a fault may have damaged a replica. */
   readonly damagedGroups = new Set<string>();
   private readonly twoVoters = new TwoVoters((group) =>
     this.damagedGroups.has(group) || this.machines.some(({ damaged }) => damaged.has("*"))
   );
-  private readonly touchedMachines = new Set<Machine>();
-  /** The first failure noticed inside an event; the next step ends the run with it. */
-  private failure: unknown = null;
 
-  constructor(
-    readonly scheduler: Scheduler,
-    readonly options: DeploymentOptions,
-    private readonly random: Prng,
-  ) {
+  constructor(scheduler: Scheduler, readonly options: DeploymentOptions, random: Prng) {
+    super(scheduler, random);
     this.links = new Links(random.fork(), options.links);
     this.streams = new SimStreams(this.links, random.fork());
     if (options.growth === null) {
-      this.managers = numbered(options.managers).map((number) => {
-        const { name, address } = infoOf(`m${number}`);
-        return new ManagerMachine(name, address, this, random.fork());
-      });
+      this.managers = numbered("m", options.managers).map((name) =>
+        new ManagerMachine(name, addressOf(name), this, random.fork())
+      );
       this.brokers = this.newBrokers("b", BrokerMachine, options.brokers);
     } else this.managers = this.brokers = this.newServers(options.growth);
-    scheduler.afterEachStep(() => this.checkTouched());
   }
 
   /** The first `members` of them are there from the beginning. */
@@ -65,10 +55,10 @@ export class Deployment implements Surroundings {
     members: number,
   ): Made[] {
     const { brokers, spares, racks } = this.options;
-    return numbered(brokers + spares).map((number) => {
-      const { name, address } = infoOf(`${letter}${number}`);
+    return numbered(letter, brokers + spares).map((name, at) => {
+      const number = at + 1;
       const rack = racks === 0 ? "" : `r${number % racks}`;
-      const broker = new Kind(name, address, this, this.random.fork(), rack);
+      const broker = new Kind(name, addressOf(name), this, this.random.fork(), rack);
       if (number > members) {
         broker.part = "spare";
         broker.maxLevel = HIGHEST_LEVEL;
@@ -96,7 +86,7 @@ export class Deployment implements Surroundings {
   }
 
   /** The first managers and all brokers, as faults number them; then the new managers. */
-  get machines(): readonly Machine[] {
+  override get machines(): readonly Machine[] {
     if (this.options.growth !== null) return this.brokers;
     return [...this.managers, ...this.brokers, ...this.newManagers];
   }
@@ -118,9 +108,8 @@ export class Deployment implements Surroundings {
 
   /** A blank machine for another manager. */
   addManager(): ManagerMachine {
-    const number = this.managers.length + this.newManagers.length + 1;
-    const { name, address } = infoOf(`m${number}`);
-    const machine = new ManagerMachine(name, address, this, this.random.fork());
+    const name = `m${this.managers.length + this.newManagers.length + 1}`;
+    const machine = new ManagerMachine(name, addressOf(name), this, this.random.fork());
     machine.part = "spare";
     machine.maxLevel = HIGHEST_LEVEL;
     this.newManagers.push(machine);
@@ -133,30 +122,14 @@ export class Deployment implements Surroundings {
     }
   }
 
-  /** Ends a machine's process and starts it again later. */
-  crash(machine: Machine, kind: CrashKind, forMs: number): void {
-    machine.stop(kind);
-    this.startLater(machine, forMs);
+  override restart(machine: Machine): void {
+    machine.start();
   }
 
-  startLater(machine: Machine, afterMs: number): void {
-    this.scheduler.after(afterMs, `start ${machine.name}`, () => machine.start());
-  }
-
-  /** The machine loses its disk, and starts with an empty one. */
-  rebuild(machine: Machine, forMs: number): void {
-    machine.stop("power");
-    machine.wipe();
-    this.count("rebuild");
-    this.startLater(machine, forMs);
-  }
-
-  ended(machine: Machine, error: unknown): void {
-    machine.stop("kill");
-    const againMs = this.random.between(...RESTART_MS);
+  protected override recover(machine: Machine, error: unknown, againMs: number): boolean {
     const code = error instanceof TrilogError ? error.code : null;
     if (code !== null && MAY_END.includes(code)) {
-      this.count(`ended by ${code}`);
+      this.events.add(`ended by ${code}`);
       this.startLater(machine, againMs);
     } else if (code === "unsupported_version" && machine.maxLevel < HIGHEST_LEVEL) {
       // The level rose while it went back to an earlier build: it says that it needs the new one.
@@ -165,30 +138,17 @@ export class Deployment implements Surroundings {
     } else if (machine.part === "leaving" && code === "superseded") {
       machine.part = "gone";
     } else if (code === "corrupt" && machine.damaged.size > 0) {
-      this.count("ended by corrupt");
+      this.events.add("ended by corrupt");
       // A server that sets its own files aside starts the next time; of others the disk is replaced.
       if (machine.failedStarts > 1) this.rebuild(machine, againMs);
       else this.startLater(machine, againMs);
-    } else this.failure ??= new NodeCrash(machine.name, error);
-  }
-
-  touched(machine: Machine): void {
-    this.touchedMachines.add(machine);
-  }
-
-  count(event: string): void {
-    this.events.set(event, (this.events.get(event) ?? 0) + 1);
+    } else return false;
+    return true;
   }
 
   /** The running replica that leads a group in the highest term. */
   leader(group: string): { readonly machine: Machine; readonly replica: Replica } | null {
-    let best: { machine: Machine; replica: Replica } | null = null;
-    for (const machine of this.machines) {
-      const replica = machine.replica(group);
-      if (!replica?.isLeader) continue;
-      if (best === null || replica.raft.term > best.replica.raft.term) best = { machine, replica };
-    }
-    return best;
+    return this.leaderBy((machine) => machine.replica(group));
   }
 
   /** The newest metadata that a running manager has. */
@@ -207,26 +167,25 @@ export class Deployment implements Surroundings {
     return Math.max(0, ...starts);
   }
 
-  private checkTouched(): void {
-    for (const machine of this.touchedMachines) {
+  protected override check(machines: Iterable<Machine>): void {
+    for (const machine of machines) {
       for (const replica of machine.replicas()) {
         this.oracles.of(replica.group).check(replica);
         if (this.options.growth !== null) this.twoVoters.check(replica);
       }
     }
-    if (this.touchedMachines.size > 0) this.oracles.throwIfBroken();
-    this.touchedMachines.clear();
-    if (this.failure !== null) throw this.failure;
+    this.oracles.throwIfBroken();
   }
 }
 
 /** Codes of errors that faults explain; a supervisor starts the process again. */
 const MAY_END = ["disk_failed", "disk_full"];
 
-function numbered(count: number): number[] {
-  return Array.from({ length: count }, (_, at) => at + 1);
+/** Names such as `b1`, `b2`. */
+export function numbered(letter: string, count: number): string[] {
+  return Array.from({ length: count }, (_, at) => `${letter}${at + 1}`);
 }
 
-function infoOf(name: string): NodeInfo {
-  return { name, address: `${name}:${PORT}` };
+function addressOf(name: string): string {
+  return `${name}:${PORT}`;
 }

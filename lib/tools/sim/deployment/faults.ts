@@ -3,120 +3,107 @@
  * managers, then brokers; links have the clients' machines behind them.
  */
 
+import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
 import { Prng } from "../../../base/prng.ts";
-import { drawFault, type Fault, starvations } from "../faults.ts";
-import type { FaultKind } from "../options.ts";
+import {
+  type Aim,
+  drawFault,
+  type FaultOf,
+  type SharedFields,
+  starvations,
+  withDrawn,
+} from "../faults.ts";
 import { DISK_OPERATIONS, type DiskOperation } from "../process_disk.ts";
-import { type DeploymentFaultKind, type DeploymentOptions, RELOCATIONS } from "./options.ts";
-import { type Relocation, relocations } from "./relocations.ts";
-import { type Upgrade, upgrades } from "./upgrades.ts";
-import { type WorkerFault, workerFaults } from "./work_plan.ts";
+import {
+  type DeploymentFaultKind,
+  type DeploymentOptions,
+  RELOCATIONS,
+  UPGRADE_SALT,
+  WORK_SALT,
+} from "./options.ts";
 
 /** What an operator asks for meanwhile; topics and partitions are taken modulo what there is. */
-export type OperatorFault =
-  | {
-    readonly kind: "move";
-    readonly atMs: number;
-    readonly topic: number;
-    readonly partition: number;
-    /** Three different brokers. */
-    readonly brokers: readonly number[];
-  }
-  | {
-    readonly kind: "drain";
-    readonly atMs: number;
-    readonly broker: number;
-    readonly forMs: number;
-  }
-  | { readonly kind: "rebalance"; readonly atMs: number }
-  | {
-    readonly kind: "alter";
-    readonly atMs: number;
-    readonly topic: number;
-    readonly retentionBytes: number;
-  }
+interface OperatorFields {
+  /** To three different brokers. */
+  move: { topic: number; partition: number; brokers: readonly number[] };
+  drain: { broker: number; forMs: number };
+  rebalance: unknown;
+  alter: { topic: number; retentionBytes: number };
   /** One more partition. */
-  | { readonly kind: "grow"; readonly atMs: number; readonly topic: number | "letters" }
+  grow: { topic: number | "letters" };
   /** A topic that holds nothing is made, and deleted after a while. */
-  | { readonly kind: "short_topic"; readonly atMs: number; readonly forMs: number }
-  /** A spare broker, or server, joins. */
-  | { readonly kind: "join"; readonly atMs: number }
+  short_topic: { forMs: number };
   /** A broker is drained, and removed once it is empty. */
-  | { readonly kind: "retire"; readonly atMs: number; readonly broker: number }
+  retire: { broker: number };
+}
+
+/** How a process ends, and for how long. */
+interface End {
+  how: "kill" | "power";
+  forMs: number;
+}
+
+interface Fields extends SharedFields, OperatorFields {
+  /** A spare broker, or server, joins. */
+  join: unknown;
   /** Two of a partition's three replicas are lost; it is recovered from the third. */
-  | {
-    readonly kind: "recover";
-    readonly atMs: number;
-    readonly topic: number;
-    readonly partition: number;
-    readonly survivor: number;
-    readonly forMs: number;
-  };
-
-/** Faults that only groups on bare hosts have. */
-type OfHostsOnly =
-  | "membership"
-  | "transfer"
-  | "delete_group"
-  | "put_back"
-  | "reads"
-  | "diverge"
-  | "reset"
-  | "quarantine"
-  | "unadopted"
-  | "level"
-  | "heard_level";
-
-export type DeploymentFault =
-  | Exclude<Fault, { kind: OfHostsOnly }>
-  | OperatorFault
-  | Relocation
-  | Upgrade
-  | WorkerFault
-  /** A process ends right after one of its disk operations, before it learns of its success. */
-  | {
-    readonly kind: "crash_point";
-    readonly atMs: number;
-    readonly node: number;
-    readonly leaderOf: number | null;
-    /** Null: any. */
-    readonly operation: DiskOperation | null;
-    /** So many of them pass before. */
-    readonly skip: number;
-    readonly how: "kill" | "power";
-    readonly forMs: number;
-  }
+  recover: { topic: number; partition: number; survivor: number; forMs: number };
+  /**
+   * A process ends right after one of its disk operations, before it learns of its success.
+   * `operation` null: any. `skip`: so many of them pass before.
+   */
+  crash_point: Aim & End & { operation: DiskOperation | null; skip: number };
   /** The second of two servers loses its disk: it has copies only, and nothing may be missed. */
-  | { readonly kind: "lost_copy"; readonly atMs: number; readonly forMs: number }
+  lost_copy: { forMs: number };
   /** A server is stopped as by SIGTERM and started again. */
-  | {
-    readonly kind: "restart";
-    readonly atMs: number;
-    readonly node: number;
-    readonly forMs: number;
-  }
+  restart: { node: number; forMs: number };
   /** A group's whole directory is gone when the process starts again. */
-  | {
-    readonly kind: "lost_group";
-    readonly atMs: number;
-    readonly node: number;
-    readonly group: number;
-    readonly forMs: number;
-  }
+  lost_group: { node: number; group: number; forMs: number };
   /** A consumer dies, or stops, and another takes its place. */
-  | {
-    readonly kind: "consumer";
-    readonly atMs: number;
-    readonly number: number;
-    readonly how: "kill" | "stop";
-    readonly forMs: number;
+  consumer: { number: number; how: "kill" | "stop"; forMs: number };
+  /** The same of a worker, which may also stand still for a while. */
+  worker: { number: number; how: "kill" | "stop" | "pause"; forMs: number };
+  /** A server ends, and a build that knows levels up to this one goes on with its disk. */
+  build: End & { node: number; level: number };
+  /** The operator asks for the next level. */
+  raise: unknown;
+  /** A server ends, and returns at another address with the disk that it had. */
+  new_address: End & { node: number };
+  /** The operator puts a manager on a new machine in the place of another, dead or alive. */
+  new_manager: { node: number };
+  /**
+   * A partition is moved, and while its members change two replicas lose their files, without which
+   * no leader can be elected. The operator recovers it from what is left.
+   */
+  lost_move: {
+    topic: number;
+    partition: number;
+    phase: MovePhase;
+    /** So long after the phase began. */
+    afterMs: number;
+    /** Brokers that are new to the partition, if there are so many. */
+    newcomers: number;
+    /** Chooses which replicas are lost. */
+    lost: number;
+    forMs: number;
   };
+}
+
+export type OperatorFault = FaultOf<OperatorFields>;
+export type DeploymentFault<Kind extends keyof Fields = keyof Fields> = FaultOf<Fields, Kind>;
+
+/**
+ * `learning`: the newcomers have no votes yet. `joint`: former and next voters decide together.
+ * `moved`: the next voters decide alone, and the managers may not know it.
+ */
+const MOVE_PHASES = ["learning", "joint", "moved"] as const;
+export type MovePhase = typeof MOVE_PHASES[number];
 
 /** The faults of a seed, in the order of their times. */
 export function deploymentScheduleOf(seed: number, options: DeploymentOptions): DeploymentFault[] {
   const random = new Prng(seed ^ 0xfa017);
-  const { faultEveryMs, faultsMs, managers, brokers } = options;
+  const { managers, brokers } = options;
   const kinds = options.kinds.filter((kind) => !isApart(kind));
   const faults: DeploymentFault[] = [
     ...starvations(seed, { ...options, nodes: managers + brokers }),
@@ -126,14 +113,86 @@ export function deploymentScheduleOf(seed: number, options: DeploymentOptions): 
     ...letterFaults(options),
     ...growthFaults(options),
   ];
-  const inOrder = () => faults.sort((left, right) => left.atMs - right.atMs);
-  if (faultEveryMs === null || kinds.length === 0) return inOrder();
-  let atMs = 0;
-  for (;;) {
-    atMs += Math.ceil(random.next() * 2 * faultEveryMs);
-    if (atMs >= faultsMs) return inOrder();
-    faults.push(draw(random, random.pick(kinds), atMs, options));
+  const drawAt = (atMs: number) => draw(random, random.pick(kinds), atMs, options);
+  return withDrawn(faults, random, 0, { ...options, kinds }, drawAt);
+}
+
+/**
+ * At most four changes of addresses, one new manager, and two moves that are interrupted. The first
+ * manager stays where it is: clients and brokers that were cut off for long find the others by it.
+ */
+function relocations(seed: number, options: DeploymentOptions): DeploymentFault<Relocation>[] {
+  const { managers, brokers, electionTimeoutMs, faultEveryMs, faultsMs, kinds } = options;
+  if (faultEveryMs === null) return [];
+  const random = new Prng(seed ^ 0x70ca7e);
+  const atMs = () => Math.floor(random.next() * faultsMs);
+  const forMs = () => random.between(10, 4 * electionTimeoutMs);
+  const faults: DeploymentFault<Relocation>[] = [];
+  for (let count = random.between(1, 4); count > 0; count -= 1) {
+    const node = random.between(1, managers + brokers - 1);
+    const how = random.pick(["kill", "power"] as const);
+    faults.push({ kind: "new_address", atMs: atMs(), node, how, forMs: forMs() });
   }
+  if (managers > 1) {
+    faults.push({ kind: "new_manager", atMs: atMs(), node: random.between(1, managers - 1) });
+  }
+  for (let count = random.between(1, 2); count > 0; count -= 1) {
+    faults.push({
+      kind: "lost_move",
+      atMs: atMs(),
+      topic: random.below(MANY),
+      partition: random.below(MANY),
+      phase: random.pick(MOVE_PHASES),
+      afterMs: random.pick([0, 1, 10]),
+      newcomers: random.between(1, 3),
+      lost: random.below(MANY),
+      forMs: forMs(),
+    });
+  }
+  return faults.filter(({ kind }) => kinds.includes(kind));
+}
+
+/** The operator asks for the next level so often. */
+const RAISES = 3;
+
+/**
+ * A rolling upgrade: all servers know the first level only, until each has been replaced by a newer one.
+ * Some go back for a while. Meanwhile, and at the end, the operator asks for the next level.
+ */
+function upgrades(seed: number, options: DeploymentOptions): DeploymentFault[] {
+  const { managers, brokers, electionTimeoutMs, faultsMs } = options;
+  if (!options.isUpgraded) return [];
+  const random = new Prng(seed ^ UPGRADE_SALT);
+  const faults: DeploymentFault[] = [];
+  for (let node = 0; node < managers + brokers; node += 1) {
+    const levels = random.chance(0.3)
+      ? [HIGHEST_LEVEL, FIRST_LEVEL, HIGHEST_LEVEL]
+      : [HIGHEST_LEVEL];
+    let atMs = random.below(faultsMs);
+    for (const level of levels) {
+      const how = random.pick(["kill", "power"] as const);
+      const forMs = random.between(10, 4 * electionTimeoutMs);
+      faults.push({ kind: "build", atMs, node, level, how, forMs });
+      atMs += random.below(faultsMs - atMs);
+    }
+  }
+  for (let count = 0; count < RAISES; count += 1) {
+    faults.push({ kind: "raise", atMs: random.below(faultsMs) });
+  }
+  return faults;
+}
+
+function workerFaults(seed: number, { work, faultsMs }: DeploymentOptions): DeploymentFault[] {
+  if (work === null) return [];
+  const random = new Prng(seed ^ WORK_SALT ^ 2);
+  const everyMs = random.pick([500, 2_000]);
+  const faults: DeploymentFault[] = [];
+  for (let atMs = random.below(2 * everyMs); atMs < faultsMs; atMs += random.below(2 * everyMs)) {
+    const number = random.below(work.workers);
+    const how = random.pick(["kill", "stop", "pause"] as const);
+    faults.push({ kind: "worker", atMs, number, how, forMs: random.below(2 * work.leaseMs) });
+  }
+  return faults;
 }
 
 /** The topic of dead letters grows while they are sent. */
@@ -150,7 +209,8 @@ function growthFaults({ growth, electionTimeoutMs: forMs }: DeploymentOptions): 
 }
 
 /** Kinds that have a schedule of their own. */
-type Apart = "starve" | "worker" | Relocation["kind"];
+type Apart = "starve" | "worker" | Relocation;
+type Relocation = typeof RELOCATIONS[number];
 
 function isApart(kind: DeploymentFaultKind): kind is Apart {
   return kind === "starve" || kind === "worker" ||
@@ -175,6 +235,7 @@ function draw(
     case "drain":
       return { kind, atMs, broker: random.below(brokers), forMs: random.between(1_000, 20_000) };
     case "rebalance":
+    case "join":
       return { kind, atMs };
     case "alter": {
       const retentionBytes = random.pick([0, 5_000, 50_000]);
@@ -184,8 +245,6 @@ function draw(
       return { kind, atMs, topic: random.below(MANY) };
     case "short_topic":
       return { kind, atMs, forMs: random.between(100, 10_000) };
-    case "join":
-      return { kind, atMs };
     case "retire":
       return { kind, atMs, broker: random.below(brokers) };
     case "recover": {
@@ -215,20 +274,17 @@ function draw(
 /** Faults that hosts of groups have as well. */
 function drawShared(
   random: Prng,
-  kind: SharedKind,
+  kind: Exclude<keyof SharedFields, Apart>,
   atMs: number,
   node: number,
   { managers, brokers, producers, consumers, electionTimeoutMs }: DeploymentOptions,
 ): DeploymentFault {
   // Clients may reach a server that the others do not: it then takes what it cannot commit.
-  const onLinks = (LINK_KINDS as readonly string[]).includes(kind) && random.chance(0.5);
+  const onLinks = (kind === "partition" || kind === "clog") && random.chance(0.5);
   const nodes = managers + brokers + (onLinks ? producers + consumers : 0);
   const shape = { nodes, groups: MANY, electionTimeoutMs, victims: 1 };
   return drawFault(random, kind, atMs, node, shape) as DeploymentFault;
 }
 
-type SharedKind = Extract<Exclude<DeploymentFaultKind, Apart>, FaultKind>;
-
-const LINK_KINDS = ["partition", "clog"] as const;
 /** Groups, topics and partitions are chosen by a number below this, modulo what there is. */
 const MANY = 1_000;

@@ -1,20 +1,18 @@
 /** The faults of a deployment. */
 
-import { applyFault, type FaultTarget, starve } from "../machine_faults.ts";
-import { HIGHEST_LEVEL } from "../../../base/levels.ts";
 import { GROUPS_DIRECTORY, joinPath } from "../../../consensus/storage/layout.ts";
 import { FaultInjector } from "../fault_injector.ts";
+import type { Aim } from "../faults.ts";
 import { goodLinks } from "../links.ts";
-import type { ConsumerSeat } from "./clients.ts";
+import type { Seat } from "./clients.ts";
 import type { Deployment } from "./deployment.ts";
 import type { DeploymentFault } from "./faults.ts";
 import { GoodCopies } from "./good_copies.ts";
 import { LostMajorities } from "./lost_majorities.ts";
 import type { Machine } from "./machine.ts";
 import type { Operator } from "./operator.ts";
-import type { WorkerSeat } from "./workers.ts";
 
-export class DeploymentInjector extends FaultInjector<DeploymentFault> {
+export class DeploymentInjector extends FaultInjector<DeploymentFault, Machine> {
   private readonly copies: GoodCopies;
   private readonly majorities: LostMajorities;
 
@@ -23,49 +21,20 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault> {
     private readonly deployment: Deployment,
     private readonly clients: readonly string[],
     private readonly operator: Operator,
-    private readonly programs: {
-      readonly consumers: readonly ConsumerSeat[];
-      readonly workers: readonly WorkerSeat[];
-    },
+    private readonly seats: Readonly<Record<"consumer" | "worker", readonly Seat[]>>,
   ) {
-    super(deployment.scheduler, deployment.links);
-    const copies = new GoodCopies(deployment);
-    this.copies = copies;
-    this.majorities = new LostMajorities({ deployment, copies, operator, later: this.later });
+    super(deployment, deployment.links);
+    this.copies = new GoodCopies(deployment);
+    this.majorities = new LostMajorities(deployment, this.copies, operator, this.later);
   }
 
   override heal(): void {
+    this.deployment.links.setQuality(goodLinks);
     super.heal();
-    const { links, machines } = this.deployment;
-    links.setQuality(goodLinks);
-    for (const machine of machines) {
-      machine.disarm();
-      machine.process.resume();
-      machine.disk.heal();
-      if (machine.maxLevel < HIGHEST_LEVEL) {
-        machine.maxLevel = HIGHEST_LEVEL;
-        machine.stop("kill");
-      }
-      machine.start();
-    }
-  }
-
-  protected override otherCounts(): ReadonlyMap<string, number>[] {
-    const { links, events, machines } = this.deployment;
-    return [links.faultsFired, events, ...machines.map(({ disk }) => disk.faultsFired)];
   }
 
   protected override inject(fault: DeploymentFault): boolean {
     switch (fault.kind) {
-      case "partition":
-      case "clog":
-        return this.onLinks(fault, this.names());
-      case "starve":
-        for (const number of fault.nodes) {
-          const machine = this.deployment.machines[number];
-          starve(() => machine.process, fault, this.later);
-        }
-        return true;
       case "drain":
         // The only vote would go to a second server whose disk is gone.
         if (this.fired.has("lost_copy") && (this.deployment.metadata?.brokers.size ?? 0) < 3) {
@@ -97,28 +66,23 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault> {
       case "new_manager":
         return this.operator.replaceManager(this.deployment.machineAt(fault.node));
       case "lost_move":
-        this.majorities.onItsWay(fault, () => this.count(fault.kind));
+        this.majorities.onItsWay(fault, () => this.fired.add(fault.kind));
         return false;
       case "consumer":
-        return this.programs.consumers[fault.number].replace(fault.how, fault.forMs);
       case "worker":
-        return this.programs.workers[fault.number].strike(fault);
+        return this.seats[fault.kind][fault.number].strike(fault.how, fault.forMs);
       case "restart":
         return this.restart(this.machineOf(fault), fault.forMs);
       case "crash_point":
         return this.setCrashPoint(this.machineOf(fault), fault);
       case "lost_group":
         return this.loseGroup(this.machineOf(fault), fault.group, fault.forMs);
-      default: {
-        const machine = this.machineOf(fault);
-        return machine.running && applyFault(this.victimOf(machine), fault, this.later);
-      }
+      default:
+        return this.injectShared(fault);
     }
   }
 
-  /** The machine that a fault names, or the one that leads a group. */
-  private machineOf(fault: { readonly node: number; readonly leaderOf?: number | null }): Machine {
-    const { leaderOf = null, node } = fault;
+  protected override machineOf({ leaderOf = null, node }: Aim): Machine {
     const { names } = this.deployment.oracles;
     const machine = this.present(node);
     if (leaderOf === null || names.length === 0) return machine;
@@ -132,19 +96,6 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault> {
     return presentManagers[number % presentManagers.length];
   }
 
-  private victimOf(machine: Machine): FaultTarget {
-    const { deployment } = this;
-    return {
-      process: machine.process,
-      disk: machine.disk,
-      crash: (kind, forMs) => deployment.crash(machine, kind, forMs),
-      wipe: (forMs) => deployment.rebuild(machine, forMs),
-      damage: (path) => this.mayRot(machine, path),
-      afterPromise: (fault) => machine.afterPromise(fault),
-      jumpClock: (byMs) => machine.jumpClock(byMs),
-    };
-  }
-
   private mayDamage(machine: Machine, path: string | null): boolean {
     if (path !== null && /^(\w+\/)?set-aside/.test(path)) return true;
     const group = path === null ? null : groupAt(machine, path);
@@ -152,7 +103,7 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault> {
   }
 
   /** The same for damage that leaves the files there. */
-  private mayRot(machine: Machine, path: string | null): boolean {
+  protected override damage(machine: Machine, path: string | null): boolean {
     if (!this.mayDamage(machine, path)) return false;
     machine.rotted.add((path === null ? null : groupAt(machine, path)) ?? "*");
     return true;
@@ -167,17 +118,14 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault> {
     return true;
   }
 
-  private setCrashPoint(
-    machine: Machine,
-    fault: Extract<DeploymentFault, { kind: "crash_point" }>,
-  ): boolean {
+  private setCrashPoint(machine: Machine, fault: DeploymentFault<"crash_point">): boolean {
     if (!machine.running) return false;
     const { operation, skip, how, forMs } = fault;
     machine.setCrashPoint({
       operation,
       skip,
       strike: (operation) => {
-        this.count(`crash after ${operation}`);
+        this.fired.add(`crash after ${operation}`);
         this.deployment.crash(machine, how, forMs);
       },
     });
@@ -201,10 +149,7 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault> {
     return true;
   }
 
-  private changeAddress(
-    machine: Machine,
-    { how, forMs }: Extract<DeploymentFault, { kind: "new_address" }>,
-  ): boolean {
+  private changeAddress(machine: Machine, { how, forMs }: DeploymentFault<"new_address">): boolean {
     const { managers, metadata } = this.deployment;
     // Until the managers have founded their cluster, all of them must be named the same everywhere.
     const isTooEarly = metadata === null && managers.some((manager) => manager === machine);
@@ -214,10 +159,7 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault> {
     return true;
   }
 
-  private replaceBuild(
-    machine: Machine,
-    { level, how, forMs }: Extract<DeploymentFault, { kind: "build" }>,
-  ): boolean {
+  private replaceBuild(machine: Machine, { level, how, forMs }: DeploymentFault<"build">): boolean {
     // There is no way back behind a level that is stored.
     if (!machine.running || machine.server!.directory.level > level) return false;
     machine.maxLevel = level;
@@ -237,8 +179,7 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault> {
     return true;
   }
 
-  /** Of all machines, as faults of links number them. */
-  private names(): string[] {
+  protected override names(): string[] {
     const { options, brokers } = this.deployment;
     const length = options.managers + brokers.length;
     const machines = Array.from({ length }, (_, at) => this.deployment.machineAt(at).name);

@@ -7,15 +7,14 @@ import { limits } from "../../../base/limits.ts";
 import type { Membership, ReplicaId } from "../../../consensus/raft/types.ts";
 import { raftGroup } from "../../../queue/broker/hosting_notes.ts";
 import type { Deployment } from "./deployment.ts";
-import type { DeploymentFault } from "./faults.ts";
+import type { DeploymentFault, MovePhase } from "./faults.ts";
 import type { GoodCopies } from "./good_copies.ts";
 import type { Machine } from "./machine.ts";
 import type { Operator } from "./operator.ts";
 import type { PartitionGroup } from "./options.ts";
-import type { MovePhase } from "./relocations.ts";
 
-type RecoverFault = Extract<DeploymentFault, { kind: "recover" }>;
-type LostMove = Extract<DeploymentFault, { kind: "lost_move" }>;
+type RecoverFault = DeploymentFault<"recover">;
+type LostMove = DeploymentFault<"lost_move">;
 
 /** A partition whose three replicas are sound. */
 interface SoundPartition extends PartitionGroup {
@@ -28,16 +27,14 @@ const BEHIND_MS = 400;
 const LOOK_MS = 0.5;
 const LONGEST_MOVE_MS = 5_000;
 
-export interface LostMajoritiesOptions {
-  readonly deployment: Deployment;
-  readonly copies: GoodCopies;
-  readonly operator: Operator;
-  /** Calls back after a while, unless everything was healed before. */
-  readonly later: (afterMs: number, act: () => void) => void;
-}
-
 export class LostMajorities {
-  constructor(private readonly options: LostMajoritiesOptions) {}
+  constructor(
+    private readonly deployment: Deployment,
+    private readonly copies: GoodCopies,
+    private readonly operator: Operator,
+    /** Calls back after a while, unless everything was healed before. */
+    private readonly later: (afterMs: number, act: () => void) => void,
+  ) {}
 
   /**
    * Two sound replicas of three are lost. Every second survivor is cut off from the other brokers
@@ -49,12 +46,12 @@ export class LostMajorities {
     if (fault.survivor % 2 === 0) return this.loseAllBut(found, fault);
     const { name } = found.machines[fault.survivor % found.machines.length];
     const others = found.machines.map((machine) => machine.name).filter((other) => other !== name);
-    const { links } = this.options.deployment;
+    const { links } = this.deployment;
     for (const other of others) {
       links.cut(name, other);
       links.cut(other, name);
     }
-    this.options.later(BEHIND_MS, () => {
+    this.later(BEHIND_MS, () => {
       for (const other of others) {
         links.mend(name, other);
         links.mend(other, name);
@@ -67,7 +64,7 @@ export class LostMajorities {
 
   /** A partition begins to move; `struck` is called when two replicas are lost on its way. */
   onItsWay(fault: LostMove, struck: () => void): void {
-    const { deployment, operator } = this.options;
+    const { deployment, operator } = this;
     const found = this.soundPartition(fault);
     if (found === null) return;
     const { topic, partition, machines } = found;
@@ -81,10 +78,10 @@ export class LostMajorities {
     const look = () => {
       const membership = deployment.leader(found.group)?.replica.raft.membership;
       if (membership !== undefined && isIn(fault.phase, membership, places)) {
-        this.options.later(fault.afterMs, () => {
+        this.later(fault.afterMs, () => {
           if (this.loseTwoOf(membership, found, fault)) struck();
         });
-      } else if (deployment.scheduler.nowMs < endMs) this.options.later(LOOK_MS, look);
+      } else if (deployment.scheduler.nowMs < endMs) this.later(LOOK_MS, look);
     };
     look();
   }
@@ -96,13 +93,13 @@ export class LostMajorities {
     { lost, forMs }: LostMove,
   ): boolean {
     const halves = [voters, outgoing].filter((half) => half.length === limits.partitionReplicas);
-    if (halves.length === 0 || this.options.copies.isHurt(group)) return false;
+    if (halves.length === 0 || this.copies.isHurt(group)) return false;
     const half = halves[lost % halves.length];
     const survivor = half[Math.floor(lost / halves.length) % half.length];
     const machines = half.filter((id) => id !== survivor).map((id) => this.hostOf(id, group));
     if (!machines.every((machine) => machine !== undefined)) return false;
     this.lose(machines, group, forMs);
-    this.options.operator.recover({ topic, partition, group });
+    this.operator.recover({ topic, partition, group });
     return true;
   }
 
@@ -110,12 +107,12 @@ export class LostMajorities {
     const { machines, group, topic, partition } = found;
     const kept = machines[survivor % machines.length];
     this.lose(machines.filter((machine) => machine !== kept), group, forMs);
-    this.options.operator.recover({ topic, partition, group });
+    this.operator.recover({ topic, partition, group });
     return true;
   }
 
   private lose(machines: readonly Machine[], group: string, forMs: number): void {
-    const { copies, deployment } = this.options;
+    const { copies, deployment } = this;
     for (const machine of machines) {
       const directory = machine.storedGroups().find(({ identity }) => identity?.group === group)
         ?.directory;
@@ -127,7 +124,7 @@ export class LostMajorities {
   }
 
   private hostOf(id: ReplicaId, group: string): Machine | undefined {
-    return this.options.deployment.brokers.find(({ replicaId, host }) =>
+    return this.deployment.brokers.find(({ replicaId, host }) =>
       replicaId === id && host?.replica(group) !== undefined
     );
   }
@@ -136,7 +133,7 @@ export class LostMajorities {
   private soundPartition(
     fault: { readonly topic: number; readonly partition: number },
   ): SoundPartition | null {
-    const { deployment, copies } = this.options;
+    const { deployment, copies } = this;
     const topics = deployment.metadata?.sortedTopics() ?? [];
     if (topics.length === 0) return null;
     const topic = topics[fault.topic % topics.length];

@@ -98,7 +98,7 @@ export abstract class Machine extends SimMachine {
     protected readonly world: Surroundings,
     random: Prng,
   ) {
-    super(name, world.scheduler, world.options, random);
+    super(name, world, world.options, random);
     this.maxLevel = world.options.isUpgraded ? FIRST_LEVEL : HIGHEST_LEVEL;
     this.disk.onWrite = (path, position) => this.auditJournal(path, position);
   }
@@ -106,7 +106,7 @@ export abstract class Machine extends SimMachine {
   /** Starts the production program on what the process has; throws where it refuses to start. */
   protected abstract launch(options: ProcessOptions): Program;
 
-  get running(): boolean {
+  override get running(): boolean {
     return this.program !== null && this.process.alive;
   }
 
@@ -162,14 +162,15 @@ export abstract class Machine extends SimMachine {
 
   start(): void {
     if (this.process.alive || this.part === "spare" || this.part === "gone") return;
-    const { links, streams } = this.world;
+    const { links, streams, options: { heartbeatMs, electionTimeoutMs } } = this.world;
     this.crashPoint = null;
     const process = this.newProcess();
     links.setUp(this.name, true);
     const sockets = streams.socketsOf(process);
     try {
       this.program = this.launch({
-        ...this.timing(),
+        heartbeatMs,
+        electionTimeoutMs,
         name: this.name,
         listen: this.address,
         token: "",
@@ -207,16 +208,12 @@ export abstract class Machine extends SimMachine {
     }
   }
 
-  /** The process is gone; `power`: and so may be what it had not synced. */
-  stop(kind: CrashKind): void {
+  override stop(kind: CrashKind): void {
     if (kind !== "kill") this.world.links.setUp(this.name, false);
-    this.process.kill();
-    this.program = null;
-    this.disk.crash(kind);
+    super.stop(kind);
   }
 
-  /** The disk is a new one. Between processes only. */
-  wipe(): void {
+  override wipe(): void {
     this.disk.wipe();
     this.lastReplicaId = this.lastManagerId = null;
     this.damaged.clear();
@@ -243,10 +240,14 @@ export abstract class Machine extends SimMachine {
     this.passed = 0;
   }
 
-  /** Takes back every fault that waits for the process to do something. */
-  disarm(): void {
+  /** A server of an earlier build is replaced, too. */
+  override heal(): void {
     this.afterPromise(null);
     this.crashPoint = null;
+    super.heal();
+    if (this.maxLevel >= HIGHEST_LEVEL) return;
+    this.maxLevel = HIGHEST_LEVEL;
+    this.stop("kill");
   }
 
   private auditJournal(path: string, position: number): void {
@@ -256,18 +257,8 @@ export abstract class Machine extends SimMachine {
     if (lost !== null) this.world.oracles.of(`journal of ${this.name}`).breaks(lost);
   }
 
-  private timing() {
-    const { heartbeatMs, electionTimeoutMs } = this.world.options;
-    return { heartbeatMs, electionTimeoutMs };
-  }
-
-  protected override ran(): void {
-    this.world.touched(this);
-  }
-
-  protected override ended(error: unknown): void {
+  protected override unload(): void {
     this.program = null;
-    this.world.ended(this, error);
   }
 
   private did(operation: DiskOperation, path: string): void {

@@ -25,8 +25,7 @@ import type { ClientProcess } from "./clients.ts";
 import type { Deployment } from "./deployment.ts";
 import type { OperatorFault } from "./faults.ts";
 import type { Machine } from "./machine.ts";
-import type { PartitionGroup, TopicPlan } from "./options.ts";
-import { DEAD_LETTERS } from "./work_plan.ts";
+import { DEAD_LETTERS, type PartitionGroup, type TopicPlan } from "./options.ts";
 
 /** Rounds follow each other closely. */
 const COMPACTED = [
@@ -43,9 +42,6 @@ const RETIRE_ATTEMPTS = 30;
 const RETIRE_PAUSE_MS = 1_000;
 
 export class Operator {
-  /** Requests that were carried out, by kind. */
-  readonly granted = new Map<string, number>();
-
   private shortTopics = 0;
   /** Recoveries of partitions and replacements of managers: they are seen through. */
   private readonly unfinished: Promise<void>[] = [];
@@ -58,10 +54,7 @@ export class Operator {
 
   /** Begins to wish for something; the answer comes later, if at all. */
   wish(fault: OperatorFault): void {
-    const ended = this.carryOut(fault).then(
-      () => void this.granted.set(fault.kind, (this.granted.get(fault.kind) ?? 0) + 1),
-      (thrown) => void toTrilogError(thrown),
-    );
+    const ended = this.carryOut(fault).catch((thrown) => void toTrilogError(thrown));
     // Nothing may go while the deployment is read through.
     if (fault.kind === "short_topic") this.unfinished.push(ended);
   }
@@ -141,8 +134,7 @@ export class Operator {
         const broker = brokers[fault.broker].name;
         await this.ask(drainBrokerMethod, { requestId, broker, draining: true });
         await sleep(this.environment.clock, fault.forMs);
-        const again = this.newRequestId();
-        await this.ask(drainBrokerMethod, { requestId: again, broker, draining: false });
+        await this.drain(broker, false);
         return;
       }
       case "rebalance":
@@ -183,11 +175,7 @@ export class Operator {
   private async retire(machine: Machine): Promise<void> {
     if (machine.part !== "member") return;
     const broker = machine.name;
-    await this.ask(drainBrokerMethod, {
-      requestId: this.newRequestId(),
-      broker,
-      draining: true,
-    });
+    await this.drain(broker, true);
     machine.part = "leaving";
     for (let attempt = 0; attempt < RETIRE_ATTEMPTS; attempt += 1) {
       await sleep(this.environment.clock, RETIRE_PAUSE_MS);
@@ -199,11 +187,11 @@ export class Operator {
       // Its process hears of it from the managers and ends.
       return;
     }
-    await this.ask(drainBrokerMethod, {
-      requestId: this.newRequestId(),
-      broker,
-      draining: false,
-    });
+    await this.drain(broker, false);
+  }
+
+  private drain(broker: string, draining: boolean): Promise<unknown> {
+    return this.ask(drainBrokerMethod, { requestId: this.newRequestId(), broker, draining });
   }
 
   private ask<Request, Answer>(method: Method<Request, Answer>, request: Request): Promise<Answer> {

@@ -3,10 +3,8 @@
 import { Prng } from "../../../base/prng.ts";
 import type { LivenessSettings } from "../../../queue/manager/liveness.ts";
 import type { UpkeepSettings } from "../../../queue/manager/upkeep_service.ts";
-import { journalBytesOf } from "../options.ts";
+import { DISK_FAULTS, journalBytesOf, MACHINE_FAULTS, type WorldOptions } from "../options.ts";
 import { goodLinks, type LinkQuality } from "../links.ts";
-import { DISK_FAULTS, MACHINE_FAULTS, type WorldOptions } from "../world_options.ts";
-import { hasWork, type WorkPlan, workPlanOf } from "./work_plan.ts";
 
 /** Silence after which a server that lost its disk gets its name back at another address. */
 const TAKEOVER_MS = 10_000;
@@ -20,12 +18,31 @@ const CLIENTS_SALT = 0x4a7f1;
 /** The same for transactions. */
 const COPIERS_SALT = 0x7c0f2;
 
+/** The same for work groups; so chosen that seeds with a regression test have none. */
+export const WORK_SALT = 0x300c7;
+
+/** The same for servers that grow. */
+const GROWTH_SALT = 0x5e27e;
+
 export interface TopicPlan {
   readonly name: string;
   readonly partitions: number;
   /** Bytes of each partition that are kept; 0: all. */
   readonly retentionBytes: number;
   readonly isCompacted?: boolean;
+}
+
+export const DEAD_LETTERS = { name: "dead", partitions: 1, retentionBytes: 0 } as const;
+
+export interface WorkPlan {
+  readonly workers: number;
+  readonly leaseMs: number;
+  /** Later jobs of a key wait while an earlier one is open. */
+  readonly ordered: boolean;
+  /** Few, or more than any job needs. */
+  readonly retries: number;
+  /** Whether dead jobs are copied to {@link DEAD_LETTERS}. */
+  readonly hasLetters: boolean;
 }
 
 /** A partition, and the Raft group that it is. */
@@ -35,7 +52,7 @@ export interface PartitionGroup {
   readonly group: string;
 }
 
-/** How servers come together that are a manager and a broker each; see `growth.ts`. */
+/** How servers come together that are a manager and a broker each. */
 export interface Growth {
   /** So many found the cluster. */
   readonly founders: number;
@@ -103,12 +120,12 @@ const DRAWN_KINDS = [
 ] as const;
 
 /**
- * Servers, managers and partitions that change their places; see `relocations.ts`. Their choice and
+ * Servers, managers and partitions that change their places. Their choice and
  * their schedule have a source of their own: all other faults of a seed stay where they were.
  */
 export const RELOCATIONS = ["new_address", "new_manager", "lost_move"] as const;
 
-/** `worker`: there is a work group, and its workers fail. See `work_plan.ts`. */
+/** `worker`: there is a work group, and its workers fail. */
 export const DEPLOYMENT_FAULT_KINDS = [...DRAWN_KINDS, ...RELOCATIONS, "worker"] as const;
 
 export type DeploymentFaultKind = typeof DEPLOYMENT_FAULT_KINDS[number];
@@ -167,11 +184,53 @@ export function deploymentOptionsOf(
     kinds: [
       ...(random.chance(0.3) ? DRAWN_KINDS : DRAWN_KINDS.filter(() => random.chance(0.5))),
       ...relocationsOf(seed),
-      ...(hasWork(seed) ? ["worker" as const] : []),
+      ...(new Prng(seed ^ WORK_SALT).chance(0.4) ? ["worker" as const] : []),
     ],
   };
   const options = { ...drawn, ...overrides };
   return options.kinds.includes("worker") ? { ...options, work: workPlanOf(seed) } : options;
+}
+
+/** Faults of managers or brokers that are processes of their own. */
+const OF_PARTS: readonly DeploymentFaultKind[] = ["retire", "new_manager"];
+
+/**
+ * The same for `trilog server` processes: most begin with one server, and the others join it under
+ * load and faults.
+ */
+export function serverOptionsOf(
+  seed: number,
+  overrides: Partial<DeploymentOptions> = {},
+): DeploymentOptions {
+  const random = new Prng(seed ^ GROWTH_SALT);
+  const options = deploymentOptionsOf(seed, overrides);
+  const brokers = 3;
+  const founders = random.chance(0.2) ? brokers : 1;
+  const joinsAtMs = Array.from({ length: brokers - founders }, () => random.below(options.faultsMs))
+    .sort((left, right) => left - right);
+  const mayLose = founders === 1 && options.kinds.includes("wipe");
+  const secondIsLostAtMs = mayLose ? random.between(joinsAtMs[0], joinsAtMs[1]) : null;
+  return {
+    ...options,
+    managers: 0,
+    brokers,
+    spares: random.pick([0, 0, 1]),
+    growth: { founders, joinsAtMs, secondIsLostAtMs },
+    isUpgraded: false,
+    hasOtherClients: true,
+    kinds: options.kinds.filter((kind) => !OF_PARTS.includes(kind)),
+  };
+}
+
+function workPlanOf(seed: number): WorkPlan {
+  const random = new Prng(seed ^ WORK_SALT ^ 1);
+  return {
+    workers: random.between(2, 4),
+    leaseMs: random.pick([1_000, 3_000]),
+    ordered: random.chance(0.5),
+    retries: random.pick([0, 1, 2, 1_000]),
+    hasLetters: random.chance(0.6),
+  };
 }
 
 function copiersOf(seed: number): number {

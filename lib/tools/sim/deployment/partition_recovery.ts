@@ -1,15 +1,13 @@
 /** A partition goes on from what is left of it, as `trilog cluster recover` does it. */
 
 import { raftGroup } from "../../../queue/broker/hosting_notes.ts";
-import { byCompleteness, canElect, type Survivor } from "../../../queue/metadata/survivors.ts";
+import { canElect } from "../../../queue/metadata/survivors.ts";
 import {
-  type ClusterStatus,
   clusterStatusMethod,
   nextEpochOffset,
-  type PartitionStatus,
   recoverPartitionMethod,
-  surveyMethod,
 } from "../../../queue/protocol/mod.ts";
+import { survivorsOf } from "../../explain/stuck.ts";
 import type { ClientProcess } from "./clients.ts";
 import type { Deployment } from "./deployment.ts";
 import type { PartitionGroup } from "./options.ts";
@@ -41,7 +39,12 @@ async function tryRecovery(
   const status = await client.managers.request(clusterStatusMethod, { consistency }, REQUEST_MS);
   const found = status.partitions.find((one) => one.topic === topic && one.partition === partition);
   if (found === undefined || raftGroup(found) !== group) return true;
-  const survivors = await survey(client, status, found);
+  const survivors = await survivorsOf(
+    found,
+    status.brokers,
+    client.askServer.bind(client),
+    SURVEY_MS,
+  );
   // What the lost ones had sent may still arrive: then the next look shows something else.
   if (canElect(survivors)) return deployment.leader(group) !== null;
   if (survivors.length === 0) return false;
@@ -61,20 +64,4 @@ async function tryRecovery(
   };
   await client.managers.request(recoverPartitionMethod, wish, REQUEST_MS);
   return true;
-}
-
-/** What the living brokers have of a partition, the most complete log first. */
-async function survey(
-  client: ClientProcess["client"],
-  { brokers }: ClusterStatus,
-  { groupId, epoch }: PartitionStatus,
-): Promise<Survivor[]> {
-  const request = { groupId, epoch };
-  const answers = brokers.filter(({ alive }) => alive).map(async ({ address, replicaId }) => {
-    const answer = await client.askServer(address, surveyMethod, request, SURVEY_MS);
-    return { replicaId, ...answer };
-  });
-  return (await Promise.allSettled(answers))
-    .flatMap((result) => result.status === "fulfilled" ? [result.value] : [])
-    .sort(byCompleteness);
 }

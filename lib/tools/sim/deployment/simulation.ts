@@ -11,9 +11,16 @@ import type { Scheduler } from "../scheduler.ts";
 import { NoProgress, PROGRESS_MS, Simulation } from "../simulation.ts";
 import type { Operations } from "../system.ts";
 import { type PartitionContent, Reference } from "./reference.ts";
-import { ClientProcess, ConsumerSeat, ProducerProgram, readAll, ReaderProgram } from "./clients.ts";
+import {
+  ClientProcess,
+  ConsumerSeat,
+  GROUP,
+  ProducerProgram,
+  readAll,
+  ReaderProgram,
+} from "./clients.ts";
 import { Copiers, COPIES } from "./copiers.ts";
-import { Deployment } from "./deployment.ts";
+import { Deployment, numbered } from "./deployment.ts";
 import type { DeploymentFault } from "./faults.ts";
 import { complaints, describe } from "./health.ts";
 import { DeploymentInjector } from "./injector.ts";
@@ -29,7 +36,6 @@ import { SimulatedWork } from "./work_group.ts";
 
 /** Longest chain of awaits that ends within its event: server code has longer ones than a core. */
 export const MICROTASK_TURNS = 24;
-const GROUP = "readers";
 
 export class DeploymentSimulation extends Simulation<DeploymentOptions, DeploymentFault> {
   readonly deployment: Deployment;
@@ -65,7 +71,7 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
       return new ProducerProgram(environment, deployment, this.reference);
     });
     this.consumers = numbered("c", options.consumers).map((name) =>
-      new ConsumerSeat(deployment, name, random.fork(), GROUP, this.reference)
+      new ConsumerSeat(deployment, name, random.fork(), this.reference)
     );
     const apart = new Prng(seed ^ 0x0c11e);
     this.others = !options.hasOtherClients ? [] : [
@@ -80,9 +86,9 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
       options.work,
       new Prng(seed ^ 0x3070b5),
     );
-    const programs = { consumers: this.consumers, workers: this.work.seats };
+    const seats = { consumer: this.consumers, worker: this.work.seats };
     this.copiers = new Copiers(deployment, options.copiers, new Prng(seed ^ 0x2b7e1));
-    this.injector = new DeploymentInjector(deployment, names, this.operator, programs);
+    this.injector = new DeploymentInjector(deployment, names, this.operator, seats);
   }
 
   override async run(): Promise<void> {
@@ -93,8 +99,8 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
     const isCompacted = options.copiers === 1 && !options.isUpgraded;
     const copies = options.copiers === 0 ? [] : [{ ...COPIES, isCompacted }];
     const ready = this.operator.createTopics([...options.topics, ...copies, ...this.work.topics]);
+    const seats = [...this.work.seats, ...this.copiers.seats];
     ready.then(() => {
-      const seats = [...this.work.seats, ...this.copiers.seats];
       for (const program of [...producers, ...others, ...consumers, this.reader, ...seats]) {
         program.start();
       }
@@ -108,8 +114,7 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
     const settled = () => [...producers, ...others].every(({ busy }) => !busy);
     await this.demand("every message is settled", settled, longestMs + PROGRESS_MS);
     await this.demandHealth();
-    this.work.calm();
-    this.copiers.calm();
+    for (const seat of seats) seat.isCalm = true;
     await this.proveProgress();
     await this.demandHealth();
     await this.scan();
@@ -232,7 +237,3 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
 }
 
 const LOOK_MS = 100;
-
-function numbered(letter: string, count: number): string[] {
-  return Array.from({ length: count }, (_, at) => `${letter}${at + 1}`);
-}

@@ -8,11 +8,10 @@ import { raftGroup } from "../../../queue/broker/hosting_notes.ts";
 import { homeOf } from "../../../queue/client/homes.ts";
 import { HOMES_TOPIC } from "../../../queue/protocol/mod.ts";
 import { type ClientProcess, readAll } from "./clients.ts";
-import type { Deployment } from "./deployment.ts";
-import type { TopicPlan } from "./options.ts";
+import { type Deployment, numbered } from "./deployment.ts";
+import { DEAD_LETTERS, type TopicPlan, type WorkPlan } from "./options.ts";
 import type { PartitionContent, Reference } from "./reference.ts";
 import { type Letter, WorkJudge } from "./work_judge.ts";
-import { DEAD_LETTERS, type WorkPlan } from "./work_plan.ts";
 import { WORK_GROUP, WorkerSeat } from "./workers.ts";
 
 const HOME = homeOf(WORK_GROUP);
@@ -35,9 +34,8 @@ export class SimulatedWork {
       () => reference.wasRecovered(HOMES_TOPIC, HOME),
       () => this.termOfHome(),
     );
-    this.seats = Array.from(
-      { length: plan?.workers ?? 0 },
-      (_, at) => new WorkerSeat(deployment, `w${at + 1}`, random.fork(), plan!, this.judge),
+    this.seats = numbered("w", plan?.workers ?? 0).map((name) =>
+      new WorkerSeat(deployment, name, random.fork(), plan!, this.judge)
     );
   }
 
@@ -62,11 +60,6 @@ export class SimulatedWork {
       letters.push(...values.values().map((text): Letter => JSON.parse(text)));
     }
     return letters;
-  }
-
-  /** From now on each job gets done at once. */
-  calm(): void {
-    for (const seat of this.seats) seat.isCalm = true;
   }
 
   /** Offsets that the group has yet to finish in a partition; throws what ended a worker. */

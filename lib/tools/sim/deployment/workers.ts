@@ -7,37 +7,28 @@ import type { Client } from "../../../queue/client/client.ts";
 import type { Job } from "../../../queue/client/job.ts";
 import type { Worker } from "../../../queue/client/worker.ts";
 import { type WorkAnswer, workMethod, type WorkRequest } from "../../../queue/protocol/mod.ts";
-import { ClientProcess } from "./clients.ts";
+import { type ClientProcess, Seat } from "./clients.ts";
 import type { Deployment } from "./deployment.ts";
+import { DEAD_LETTERS, type WorkPlan } from "./options.ts";
 import type { WorkJudge } from "./work_judge.ts";
-import { DEAD_LETTERS, type WorkerFault, type WorkPlan } from "./work_plan.ts";
 
 export const WORK_GROUP = "jobs";
 /** Pause of a program that cannot work yet. */
 const AGAIN_MS = 500;
 
-/** A place in the group: a program dies or stops there, and another one takes over. */
-export class WorkerSeat {
-  failure: unknown = null;
-  /** Everything is healed: each job gets done at once. */
-  isCalm = false;
-  private environment: ClientProcess | null = null;
-  private worker: Worker | null = null;
-
+export class WorkerSeat extends Seat {
   constructor(
-    private readonly deployment: Deployment,
-    private readonly name: string,
-    private readonly random: Prng,
+    deployment: Deployment,
+    name: string,
+    random: Prng,
     private readonly plan: WorkPlan,
     private readonly judge: WorkJudge,
-  ) {}
+  ) {
+    super(deployment, name, random);
+  }
 
-  start(): void {
-    if (this.environment !== null) return;
-    const { random, deployment, plan: { leaseMs, ordered, retries, hasLetters } } = this;
-    const environment = new ClientProcess(deployment, this.name, random.fork());
-    this.environment = environment;
-    const topics = deployment.options.topics.map(({ name }) => name);
+  protected override launch(environment: ClientProcess, topics: string[]): Worker {
+    const { random, plan: { leaseMs, ordered, retries, hasLetters } } = this;
     const terms = {
       leaseMs,
       ordered,
@@ -46,38 +37,20 @@ export class WorkerSeat {
       longestBackoffMs: 200,
       ...hasLetters && { deadLetters: DEAD_LETTERS.name },
     };
-    this.worker = this.watched(environment)
+    const worker = this.watched(environment)
       .work(topics, { group: WORK_GROUP, prefetch: random.pick([1, 10]), ...terms });
     const callers = random.between(1, 3);
     for (let caller = 0; caller < callers; caller += 1) {
-      this.run(this.worker, environment).catch((thrown) => this.ended(environment, thrown));
+      this.run(worker, environment).catch((thrown) => this.failed(environment, thrown));
     }
+    return worker;
   }
 
-  /** Whether there was a program to strike. */
-  strike({ how, forMs }: WorkerFault): boolean {
-    const { environment, worker, deployment: { scheduler } } = this;
-    if (environment === null || worker === null) return false;
-    if (how === "pause") {
-      environment.process.pause();
-      scheduler.after(forMs, `resume ${this.name}`, () => environment.process.resume());
-      return true;
-    }
-    this.environment = this.worker = null;
-    const ended = () => {
-      environment.process.kill();
-      scheduler.after(forMs, `start ${this.name}`, () => this.start());
-    };
-    if (how === "kill") ended();
-    else worker.stop().catch(() => {}).then(ended);
-    return true;
-  }
-
-  private ended(environment: ClientProcess, thrown: unknown): void {
+  protected override failed(environment: ClientProcess, thrown: unknown): void {
     if (!environment.process.alive || this.environment !== environment) return;
     const isEarly = toTrilogError(thrown).code === "unsupported_version";
     if (!isEarly) this.failure ??= thrown;
-    else this.strike({ kind: "worker", atMs: 0, number: 0, how: "kill", forMs: AGAIN_MS });
+    else this.strike("kill", AGAIN_MS);
   }
 
   private async run(worker: Worker, { clock }: ClientProcess): Promise<void> {
