@@ -9,14 +9,15 @@ import {
 } from "../../queue/protocol/mod.ts";
 import type { Invocation, Words } from "../cli/command.ts";
 import { waitUntilDone } from "../cli/progress_line.ts";
+import { printResult, type ResultOutput } from "../cli/terminal.ts";
 import { counted } from "../cli/units.ts";
 import { type Ask, newRequestId } from "../operations/managers_client.ts";
 
 /** A broker that was just drained deletes its former replicas within this time. */
 const DELETING_MS = 15_000;
 
-function stateLine(broker: string, state: string, json: boolean): string {
-  return json ? JSON.stringify({ broker, state }) : `${broker} is ${state}`;
+function printState(output: ResultOutput, broker: string, state: string): Promise<void> {
+  return printResult(output, { broker, state }, `${broker} is ${state}`);
 }
 
 interface DrainBrokerFlags {
@@ -24,7 +25,7 @@ interface DrainBrokerFlags {
 }
 
 export async function drainBroker(
-  { flags, args: { broker }, json, terminal, signal }: Invocation<
+  { flags, args: { broker }, signal, ...output }: Invocation<
     DrainBrokerFlags,
     Words<"broker">
   >,
@@ -40,21 +41,21 @@ export async function drainBroker(
         counted(held, "replica");
       return { text, done: held === 0 };
     };
-    if (!await waitUntilDone(terminal, signal, look)) return;
+    if (!await waitUntilDone(output.terminal, signal, look)) return;
   }
-  await terminal.print(stateLine(broker, draining ? "empty" : "in use", json));
+  await printState(output, broker, draining ? "empty" : "in use");
 }
 
 export async function removeBroker(
-  { args: { broker }, json, terminal }: Invocation<unknown, Words<"broker">>,
+  { args: { broker }, ...output }: Invocation<unknown, Words<"broker">>,
   ask: Ask,
 ): Promise<void> {
   await ask(removeBrokerMethod, { requestId: newRequestId(), broker }, DELETING_MS);
-  await terminal.print(stateLine(broker, "removed", json));
+  await printState(output, broker, "removed");
 }
 
 export async function rebalanceBrokers(
-  { json, terminal, signal }: Invocation,
+  { signal, ...output }: Invocation,
   ask: Ask,
 ): Promise<void> {
   const look = async () => {
@@ -62,11 +63,11 @@ export async function rebalanceBrokers(
     const text = `${counted(moving, "partition")} on the way, ${planned} to come`;
     return { text, done: moving + planned === 0 };
   };
-  if (!await waitUntilDone(terminal, signal, look)) return;
+  if (!await waitUntilDone(output.terminal, signal, look)) return;
   const { brokers } = await ask(clusterStatusMethod, { consistency: "linearizable" });
   for (const { id, hosted, led } of brokers) {
     const line = `${id} holds ${counted(hosted, "replica")} and leads ${led}`;
-    await terminal.print(json ? JSON.stringify({ broker: id, hosted, led }) : line);
+    await printResult(output, { broker: id, hosted, led }, line);
   }
 }
 

@@ -7,8 +7,8 @@ import { raftGroup } from "../../queue/broker/hosting_notes.ts";
 import { type ClusterStatus, listGroupsMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
-import { printLines } from "../cli/terminal.ts";
-import type { Evidence } from "../explain/evidence.ts";
+import { printResults } from "../cli/terminal.ts";
+import { type Evidence, evidenceOf } from "../explain/evidence.ts";
 import { lagsByTopic, ofLivingGroups } from "../explain/lagging.ts";
 import { readPast, withTrends } from "../explain/past.ts";
 import { type AskServer, readContacts, readStatus } from "../explain/reading.ts";
@@ -26,7 +26,7 @@ interface ExplainFlags {
 }
 
 export async function explain(
-  { flags, args, json, terminal }: Invocation<
+  { flags, args, ...output }: Invocation<
     ExplainFlags,
     { readonly subject: string | undefined }
   >,
@@ -45,18 +45,22 @@ export async function explain(
   const counted = lagsByTopic([...contacts.values()].flatMap(({ lags = [] }) => lags));
   const lags = withTrends(ofLivingGroups(counted, groups), past, systemClock.wallMs());
   const { directories, pages } = past;
-  const seen = { status, stale, ageMs: 0, contacts, progress, stuck };
-  const evidence: Evidence = { ...seen, lags, directories, pages };
+  const evidence = evidenceOf(status, {
+    stale,
+    contacts,
+    progress,
+    stuck,
+    lags,
+    directories,
+    pages,
+  });
   const found = flags.ifDown === undefined || stale
     ? explainSubject(args.subject ?? "cluster", evidence)
     : explainLoss(flags.ifDown, evidence);
   const findings = found.map(({ command, ...finding }) => {
     return { ...finding, command: command && copied(command, status.managers) };
   });
-  const lines = json
-    ? findings.map((finding) => JSON.stringify(finding))
-    : findingLines(findings, shownWidth(terminal));
-  await printLines(terminal, lines);
+  await printResults(output, findings, findingLines(findings, shownWidth(output.terminal)));
   if (stale) return exitStatus.noAnswer;
   const isWell = findings.every(({ level }) => level === "fine" || level === "busy");
   return isWell ? exitStatus.done : exitStatus.failed;

@@ -2,6 +2,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
+import { REQUEST_MS } from "../../queue/client/client.ts";
 import {
   type GroupPosition,
   groupPositions,
@@ -28,7 +29,7 @@ import {
 import type { Invocation, Words } from "../cli/command.ts";
 import type { QueueFlags } from "../cli/common_flags.ts";
 import { right, tableLines } from "../cli/table.ts";
-import { printLines } from "../cli/terminal.ts";
+import { printLines, printResult, printResults } from "../cli/terminal.ts";
 import { counted, groupedNumber, roundedDuration } from "../cli/units.ts";
 import { parsePosition } from "../operations/log_position.ts";
 import { lossText } from "../operations/lost_messages.ts";
@@ -36,10 +37,7 @@ import { newRequestId } from "../operations/managers_client.ts";
 import { withClient } from "../operations/queue_client.ts";
 import { deadLines, workLines } from "./work_view.ts";
 
-/** Time for a request that a person waits for, in milliseconds. */
-const REQUEST_MS = 5_000;
-
-export function listGroups({ flags, json, terminal }: Invocation<QueueFlags>): Promise<number> {
+export function listGroups({ flags, ...output }: Invocation<QueueFlags>): Promise<number> {
   return withClient(flags, async (client) => {
     const request = { consistency: "linearizable" } as const;
     const consuming = client.managers.request(listGroupsMethod, request, REQUEST_MS);
@@ -50,12 +48,7 @@ export function listGroups({ flags, json, terminal }: Invocation<QueueFlags>): P
       ...group,
     }));
     const groups = [...(await consuming).groups, ...working];
-    if (json) {
-      for (const { name, ...group } of groups) {
-        await terminal.print(JSON.stringify({ group: shownGroupName(name), ...group }));
-      }
-      return 0;
-    }
+    const objects = groups.map(({ name, ...group }) => ({ group: shownGroupName(name), ...group }));
     const columns = ["GROUP", "STATE", right("MEMBERS"), right("PARTITIONS"), "TOPICS"];
     const rows = groups.map(({ name, state, members, partitions, topics }) => [
       shownGroupName(name),
@@ -64,44 +57,28 @@ export function listGroups({ flags, json, terminal }: Invocation<QueueFlags>): P
       partitions,
       topics.join(" ") || "-",
     ]);
-    await printLines(terminal, tableLines(columns, rows));
+    await printResults(output, objects, tableLines(columns, rows));
     return 0;
   });
 }
 
 export function describeGroup(
-  { flags, args, json, terminal }: Invocation<QueueFlags, Words<"group">>,
+  { flags, args, ...output }: Invocation<QueueFlags, Words<"group">>,
 ): Promise<number> {
   return withClient(flags, async (client) => {
     const work = await describeWork(client, args.group);
     if (work !== null) {
       const oldest = await oldestAtMs(client, work);
       const ageMs = oldest === null ? null : Math.max(0, systemClock.wallMs() - oldest);
-      const lines = json
-        ? [JSON.stringify({ ...work, oldestAtMs: oldest })]
-        : workLines(work, ageMs);
-      await printLines(terminal, lines);
+      await printResult(output, { ...work, oldestAtMs: oldest }, workLines(work, ageMs));
       return 0;
     }
-    const description = await client.managers.request(
-      describeGroupMethod,
-      { group: storedName(args.group) },
-      REQUEST_MS,
-    );
+    const request = { group: storedName(args.group) };
+    const description = await client.managers.request(describeGroupMethod, request, REQUEST_MS);
     const positions = await groupPositions(client, description);
-    if (json) {
-      const { group: { name: _, ...summary }, members } = description;
-      await terminal.print(
-        JSON.stringify({
-          group: args.group,
-          ...summary,
-          members,
-          partitions: positions,
-        }),
-      );
-      return 0;
-    }
-    await printLines(terminal, describeLines(description, positions));
+    const { group: { name: _, ...summary }, members } = description;
+    const object = { group: args.group, ...summary, members, partitions: positions };
+    await printResult(output, object, describeLines(description, positions));
     return 0;
   });
 }
@@ -114,7 +91,7 @@ interface ResetOffsetsFlags extends QueueFlags {
 }
 
 export function resetOffsets(
-  { flags, args: { group }, json, terminal }: Invocation<ResetOffsetsFlags, Words<"group">>,
+  { flags, args: { group }, ...output }: Invocation<ResetOffsetsFlags, Words<"group">>,
 ): Promise<number> {
   const to = targetOf(flags);
   return withClient(flags, async (client) => {
@@ -123,28 +100,23 @@ export function resetOffsets(
     const partitions = work === null
       ? await resetGroup(client, storedName(group), topic, to, { partition })
       : await resetWorkTo(client, work, topic, to, partition);
-    if (json) {
-      await terminal.print(JSON.stringify({ group, topic: flags.topic, partitions }));
-      return 0;
-    }
-    for (const { partition, offset } of partitions) {
-      await terminal.print(
-        `group ${group} goes on in ${flags.topic}/${partition} at offset ${offset}`,
-      );
-    }
+    const lines = partitions.map(({ partition, offset }) =>
+      `group ${group} goes on in ${topic}/${partition} at offset ${offset}`
+    );
+    await printResult(output, { group, topic, partitions }, lines);
     return 0;
   });
 }
 
 export function deleteGroup(
-  { flags, args: { group }, json, terminal }: Invocation<QueueFlags, Words<"group">>,
+  { flags, args: { group }, ...output }: Invocation<QueueFlags, Words<"group">>,
 ): Promise<number> {
   return withClient(flags, async (client) => {
     if (!await deleteWork(client, group)) {
       const request = { requestId: newRequestId(), group: storedName(group) };
       await client.managers.request(deleteGroupMethod, request, REQUEST_MS);
     }
-    await terminal.print(json ? JSON.stringify({ group }) : `deleted group ${group}`);
+    await printResult(output, { group }, `deleted group ${group}`);
     return 0;
   });
 }
@@ -155,7 +127,7 @@ interface DeadJobsFlags extends QueueFlags {
 }
 
 export function deadJobs(
-  { flags, args: { group }, json, terminal }: Invocation<DeadJobsFlags, Words<"group">>,
+  { flags, args: { group }, ...output }: Invocation<DeadJobsFlags, Words<"group">>,
 ): Promise<number> {
   if (flags.revive && flags.drop) {
     throw new TrilogError("usage", "Cannot resolve dead jobs: give either --revive or --drop");
@@ -164,15 +136,13 @@ export function deadJobs(
     if (!flags.revive && !flags.drop) {
       const work = await saveWork(client, group);
       if (work === null) throw noSuchWork(group);
-      await printLines(terminal, deadLines(work, json));
+      await printLines(output.terminal, deadLines(work, output.json));
       return 0;
     }
     const jobs = await resolveDead(client, group, flags.revive ? "revive" : "drop");
     if (jobs === null) throw noSuchWork(group);
     const done = flags.revive ? "waiting again" : "finished";
-    await terminal.print(
-      json ? JSON.stringify({ group, jobs }) : `${counted(jobs, "job")} ${done}`,
-    );
+    await printResult(output, { group, jobs }, `${counted(jobs, "job")} ${done}`);
     return 0;
   });
 }

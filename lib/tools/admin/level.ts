@@ -3,23 +3,20 @@
 import { type LevelState, missingText } from "../../consensus/node/level_service.ts";
 import { levelMethod } from "../../queue/manager/cluster_level.ts";
 import type { Invocation } from "../cli/command.ts";
+import { printResult } from "../cli/terminal.ts";
 import { roundedDuration } from "../cli/units.ts";
 import { ofFirstReleases } from "../operations/level.ts";
 import type { Ask } from "../operations/managers_client.ts";
 
 const DEADLINE_MS = 4_000;
 
-interface LevelFlags {
-  readonly raise: boolean;
-}
-
 export async function showLevel(
-  { flags, json, terminal }: Invocation<LevelFlags>,
+  { flags, ...output }: Invocation<{ readonly raise: boolean }>,
   ask: Ask,
 ): Promise<void> {
   const request = { raise: flags.raise, deadlineMs: DEADLINE_MS };
   const state = await ask(levelMethod, request, DEADLINE_MS, DEADLINE_MS).catch(ofFirstReleases);
-  await terminal.print(json ? JSON.stringify(state) : levelText(state));
+  await printResult(output, state, levelText(state));
 }
 
 function levelText({ level, next, missing, inMs }: LevelState): string {

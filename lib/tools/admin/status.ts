@@ -12,13 +12,14 @@ import {
   hasItsVoters,
   movePartitionMethod,
 } from "../../queue/protocol/mod.ts";
-import type { Invocation, Words } from "../cli/command.ts";
+import type { Invocation, Telling, Words } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
 import { waitUntilDone } from "../cli/progress_line.ts";
-import type { Terminal } from "../cli/terminal.ts";
+import { printResult, type Terminal } from "../cli/terminal.ts";
 import { roundedDuration } from "../cli/units.ts";
 import { wrapped } from "../cli/width.ts";
 import { CLUSTER_STATES, clusterState, partitionRows } from "../explain/cluster_state.ts";
+import { evidenceOf } from "../explain/evidence.ts";
 import { outageOf } from "../explain/outage.ts";
 import { readContacts, readStatus } from "../explain/reading.ts";
 import { type Ask, newRequestId, serverAsker } from "../operations/managers_client.ts";
@@ -38,7 +39,7 @@ export async function showStatus(
   ask: Ask,
   caller: Caller,
 ): Promise<number> {
-  if (flags.watch) return await watchStatus(ask, caller, json, terminal, signal, flags.every);
+  if (flags.watch) return await watchStatus(ask, caller, { json, terminal, signal }, flags.every);
   const [answer, stale, outage] = await readEffect(ask, caller);
   const text = json
     ? JSON.stringify(statusObject(answer, stale, outage))
@@ -52,7 +53,7 @@ interface MovePartitionFlags {
 }
 
 export async function movePartition(
-  { flags, args, json, terminal, signal }: Invocation<MovePartitionFlags, Words<"partition">>,
+  { flags, args, signal, ...output }: Invocation<MovePartitionFlags, Words<"partition">>,
   ask: Ask,
 ): Promise<void> {
   const { topic, partition } = parsePartition(args.partition);
@@ -69,11 +70,9 @@ export async function movePartition(
     const done = hasItsVoters({ replicas: flags.to, voters });
     return { text, done };
   };
-  if (!await waitUntilDone(terminal, signal, look)) return;
+  if (!await waitUntilDone(output.terminal, signal, look)) return;
   const { row } = await readPartition(ask, topic, partition);
-  await terminal.print(
-    json ? JSON.stringify(row) : `${args.partition} is on ${flags.to.join(", ")}`,
-  );
+  await printResult(output, row, `${args.partition} is on ${flags.to.join(", ")}`);
 }
 
 async function readPartition(ask: Ask, topic: string, partition: number) {
@@ -91,8 +90,7 @@ async function readEffect(
   const [status, stale] = await readStatus(ask);
   if (stale) return [status, stale, null];
   const contacts = await readContacts(status, serverAsker(caller));
-  const none = { progress: new Map(), stuck: new Map() };
-  const outage = outageOf({ status, stale, ageMs: 0, contacts, ...none });
+  const outage = outageOf(evidenceOf(status, { contacts }));
   return [status, stale, outage?.text ?? null];
 }
 
@@ -107,9 +105,7 @@ interface Seen {
 async function watchStatus(
   ask: Ask,
   caller: Caller,
-  json: boolean,
-  terminal: Terminal,
-  signal: AbortSignal,
+  { json, terminal, signal }: Telling,
   everyMs: number,
 ): Promise<number> {
   let answeredMs = systemClock.monotonicMs();

@@ -1,6 +1,6 @@
 /** What `trilog topic` asks of the managers, and how it shows topics. */
 
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { TrilogError } from "../../base/errors.ts";
 import {
   alterTopicMethod,
   type AnswerOf,
@@ -16,17 +16,16 @@ import {
   metadataMethod,
   type TopicMetadata,
   type TopicOption,
-  topicOptionsMethod,
   type TopicSettings,
   UNTIL_DONE,
 } from "../../queue/protocol/mod.ts";
 import type { Invocation, Words } from "../cli/command.ts";
 import type { QueueFlags } from "../cli/common_flags.ts";
 import { right, tableLines } from "../cli/table.ts";
-import { printLines } from "../cli/terminal.ts";
+import { printResult, printResults } from "../cli/terminal.ts";
 import { counted, formatDuration, formatSize, groupedNumber, roundedSize } from "../cli/units.ts";
 import { partitionRows } from "../explain/cluster_state.ts";
-import { type Ask, newRequestId } from "../operations/managers_client.ts";
+import { type Ask, newRequestId, optionsByTopic } from "../operations/managers_client.ts";
 import { withClient } from "../operations/queue_client.ts";
 
 /** For what a broker is asked once. */
@@ -44,7 +43,7 @@ interface CreateTopicFlags {
 }
 
 export async function createTopic(
-  { flags, args: { name }, json, terminal }: Invocation<CreateTopicFlags, Words<"name">>,
+  { flags, args: { name }, ...output }: Invocation<CreateTopicFlags, Words<"name">>,
   ask: Ask,
 ): Promise<void> {
   const { partitions } = flags;
@@ -59,39 +58,31 @@ export async function createTopic(
   ];
   if (options.length === 0) await ask(createTopicMethod, request);
   else await ask(createConfiguredTopicMethod, { ...request, options });
-  await terminal.print(
-    json
-      ? JSON.stringify({ topic: name, partitions, ...settings })
-      : `created topic ${name} with ${counted(partitions, "partition")}`,
-  );
+  const text = `created topic ${name} with ${counted(partitions, "partition")}`;
+  await printResult(output, { topic: name, partitions, ...settings }, text);
 }
 
-export async function listTopics({ json, terminal }: Invocation, ask: Ask): Promise<void> {
-  for (const topic of await readTopics(ask, null)) {
-    await terminal.print(json ? JSON.stringify(topicObject(topic)) : topic.name);
-  }
+export async function listTopics(output: Invocation, ask: Ask): Promise<void> {
+  const topics = await readTopics(ask);
+  await printResults(output, topics.map(topicObject), topics.map(({ name }) => name));
 }
 
 export async function describeTopic(
-  { flags, args: { name }, json, terminal }: Invocation<QueueFlags, Words<"name">>,
+  { flags, args: { name }, ...output }: Invocation<QueueFlags, Words<"name">>,
   ask: Ask,
 ): Promise<void> {
   const topic = await readTopic(ask, "describe", name);
   const status = await ask(clusterStatusMethod, { consistency: "linearizable" });
   const partitions = await withOffsets(flags, name, partitionRows(status, name));
   const options = await readOptions(ask, name);
-  if (json) {
-    const own = partitions.map(({ topic: _, ...row }) => row);
-    const settings = Object.fromEntries(options.map(({ name, value }) => [name, value]));
-    await terminal.print(JSON.stringify({ ...topicObject(topic), settings, partitions: own }));
-    return;
-  }
-  await terminal.print(
+  const own = partitions.map(({ topic: _, ...row }) => row);
+  const settings = Object.fromEntries(options.map(({ name, value }) => [name, value]));
+  await printResult(output, { ...topicObject(topic), settings, partitions: own }, [
     `topic ${name}: ${counted(partitions.length, "partition")}, ${kept(topic.settings, options)}`,
-  );
-  await printLines(terminal, optionLines(options));
-  await printLines(terminal, partitionTable(partitions));
-  await printLines(terminal, compactionLines(partitions));
+    ...optionLines(options),
+    ...partitionTable(partitions),
+    ...compactionLines(partitions),
+  ]);
 }
 
 interface AlterTopicFlags {
@@ -103,7 +94,7 @@ interface AlterTopicFlags {
 }
 
 export async function alterTopic(
-  { flags, args: { name }, json, terminal }: Invocation<AlterTopicFlags, Words<"name">>,
+  { flags, args: { name }, ...output }: Invocation<AlterTopicFlags, Words<"name">>,
   ask: Ask,
 ): Promise<void> {
   const partitions = flags.partitions ?? null;
@@ -131,45 +122,35 @@ export async function alterTopic(
     await ask(configureTopicMethod, { ...request, options });
   }
   const topic = await readTopic(ask, "alter", name);
-  const present = await readOptions(ask, name);
-  await terminal.print(
-    json
-      ? JSON.stringify(topicObject(topic))
-      : `topic ${name} now has ${counted(topic.partitions.length, "partition")}, ${
-        kept(topic.settings, present)
-      }`,
-  );
+  const size = counted(topic.partitions.length, "partition");
+  const text = `topic ${name} now has ${size}, ${
+    kept(topic.settings, await readOptions(ask, name))
+  }`;
+  await printResult(output, topicObject(topic), text);
 }
 
 export async function deleteTopic(
-  { args: { name }, json, terminal }: Invocation<unknown, Words<"name">>,
+  { args: { name }, ...output }: Invocation<unknown, Words<"name">>,
   ask: Ask,
 ): Promise<void> {
   await ask(deleteTopicMethod, { requestId: newRequestId(), name });
-  await terminal.print(json ? JSON.stringify({ topic: name }) : `deleted topic ${name}`);
+  await printResult(output, { topic: name }, `deleted topic ${name}`);
 }
 
-async function readTopics(ask: Ask, names: readonly string[] | null) {
-  const request = { topics: names, consistency: "linearizable" } as const;
+async function readTopics(ask: Ask) {
+  const request = { topics: null, consistency: "linearizable" } as const;
   return (await ask(metadataMethod, request)).topics;
 }
 
 async function readTopic(ask: Ask, act: string, name: string): Promise<TopicMetadata> {
-  const topic = (await readTopics(ask, null)).find((topic) => topic.name === name);
+  const topic = (await readTopics(ask)).find((topic) => topic.name === name);
   if (topic !== undefined) return topic;
   const state = `there is no such topic; trilog topic create ${name} makes it`;
   throw new TrilogError("no_such_topic", `Cannot ${act} topic ${name}: ${state}`);
 }
 
-/** Settings beside retention; managers of earlier releases have none. */
 async function readOptions(ask: Ask, name: string): Promise<readonly TopicOption[]> {
-  try {
-    const { topics } = await ask(topicOptionsMethod, { consistency: "linearizable" });
-    return topics.find(({ topic }) => topic === name)?.options ?? [];
-  } catch (thrown) {
-    if (toTrilogError(thrown).code === "unsupported_version") return [];
-    throw thrown;
-  }
+  return (await optionsByTopic(ask)).get(name) ?? [];
 }
 
 function optionLines(options: readonly TopicOption[]): string[] {

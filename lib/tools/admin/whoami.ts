@@ -2,10 +2,11 @@
 
 import { whoamiMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation } from "../cli/command.ts";
+import { printResult } from "../cli/terminal.ts";
 import type { Ask } from "../operations/managers_client.ts";
 import { rightsText } from "./users.ts";
 
-export async function whoami({ json, terminal }: Invocation, ask: Ask): Promise<void> {
+export async function whoami(output: Invocation, ask: Ask): Promise<void> {
   const answer = await ask(whoamiMethod, { consistency: "linearizable" });
   const { kind, user, grants, required } = answer;
   const text = user !== null
@@ -13,5 +14,5 @@ export async function whoami({ json, terminal }: Invocation, ask: Ask): Promise<
     : kind === "anonymous"
     ? required ? "not logged in" : "anyone: the cluster has no users, all is open"
     : `holder of the cluster's secret (${kind}): may do all`;
-  await terminal.print(json ? JSON.stringify(answer) : text);
+  await printResult(output, answer, text);
 }

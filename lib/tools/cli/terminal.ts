@@ -55,3 +55,27 @@ export function printError(terminal: Terminal, line: string): void {
 export async function printLines(terminal: Terminal, lines: Iterable<string>): Promise<void> {
   for (const line of lines) await terminal.print(line);
 }
+
+/** Where results go, and whether as JSON. */
+export interface ResultOutput {
+  readonly terminal: Terminal;
+  readonly json: boolean;
+}
+
+/** What a command has come to: an object for scripts, or text for people. */
+export function printResult(
+  output: ResultOutput,
+  object: unknown,
+  text: string | readonly string[],
+): Promise<void> {
+  return printResults(output, [object], typeof text === "string" ? [text] : text);
+}
+
+/** The same with one object a line. */
+export function printResults(
+  { terminal, json }: ResultOutput,
+  objects: readonly unknown[],
+  lines: Iterable<string>,
+): Promise<void> {
+  return printLines(terminal, json ? objects.map((object) => JSON.stringify(object)) : lines);
+}

@@ -5,9 +5,9 @@ import type { AskServer } from "../explain/reading.ts";
 import type { NodeState } from "../explain/group.ts";
 import { CLUSTER } from "../../queue/access/access.ts";
 import type { Route } from "../../queue/http/exchange.ts";
-import { success } from "../../queue/http/message.ts";
 import { fileRoutes } from "./files.ts";
 import { raftRoute } from "./raft.ts";
+import { viewRoute } from "./route.ts";
 
 export interface GroupPageOptions {
   /** The group's id, such as `atm`. */
@@ -28,14 +28,10 @@ export function groupPageRoutes({ group, status, statusAt, ask }: GroupPageOptio
   return [
     ...fileRoutes("group_app.js"),
     raftRoute(place, ask),
-    {
-      method: "GET",
-      path: "/dashboard/group_state",
-      async run() {
-        const own = status();
-        const findings = await explainMembers(own, statusAt);
-        return success({ node: own.name, group, findings: findings.map((one) => ({ ...one })) });
-      },
-    },
+    viewRoute("group_state", async () => {
+      const own = status();
+      const findings = await explainMembers(own, statusAt);
+      return { node: own.name, group, findings: findings.map((one) => ({ ...one })) };
+    }),
   ];
 }

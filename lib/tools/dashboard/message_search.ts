@@ -7,8 +7,9 @@ import { endOffsetOf, mostRecordBytes, recordsOf } from "../../queue/batch/batch
 import { partitionOfKey } from "../../queue/batch/murmur2.ts";
 import { PartitionReads } from "../../queue/client/partition_reads.ts";
 import type { Queue, Route } from "../../queue/http/exchange.ts";
-import { type Json, success } from "../../queue/http/message.ts";
+import type { Json } from "../../queue/http/message.ts";
 import { shownRecord } from "./messages.ts";
+import { viewRoute } from "./route.ts";
 
 const MOST_FOUND = 100;
 const FETCH_BYTES = 1024 * 1024;
@@ -23,25 +24,21 @@ const TURN_BYTES = 8 * 1024 * 1024;
  */
 export function searchRoute(queue: Queue): Route {
   const budget = new TurnBudget(queue.clock, TURN_BYTES);
-  return {
-    method: "GET",
-    path: "/dashboard/search",
-    async run({ parameters, leftMs, signal }) {
-      const topic = parameters.text("topic");
-      const key = new TextEncoder().encode(parameters.text("key"));
-      const { length } = (await queue.topic(topic)).partitions;
-      const partition = parameters.optionalWhole("partition") ?? partitionOfKey(key, length);
-      const bounds = () => ({ deadlineMs: leftMs(), signal });
-      const search = new Search(
-        new PartitionReads(queue, { topic, partition }, bounds),
-        key,
-        budget,
-      );
-      await search.run(parameters.optionalWhole("from") ?? 0, queue.clock);
-      const { start, end, next, messages } = search;
-      return success({ partition, start, end, next, messages });
-    },
-  };
+  return viewRoute("search", async ({ parameters, leftMs, signal }) => {
+    const topic = parameters.text("topic");
+    const key = new TextEncoder().encode(parameters.text("key"));
+    const { length } = (await queue.topic(topic)).partitions;
+    const partition = parameters.optionalWhole("partition") ?? partitionOfKey(key, length);
+    const bounds = () => ({ deadlineMs: leftMs(), signal });
+    const search = new Search(
+      new PartitionReads(queue, { topic, partition }, bounds),
+      key,
+      budget,
+    );
+    await search.run(parameters.optionalWhole("from") ?? 0, queue.clock);
+    const { start, end, next, messages } = search;
+    return { partition, start, end, next, messages };
+  });
 }
 
 /** The search of one request. */

@@ -3,7 +3,6 @@
 import type { Client } from "../../queue/client/client.ts";
 import { groupPositions } from "../../queue/client/group_offsets.ts";
 import type { Route } from "../../queue/http/exchange.ts";
-import { success } from "../../queue/http/message.ts";
 import { describeGroupMethod } from "../../queue/protocol/mod.ts";
 import { Feed, type FeedOptions } from "./feed.ts";
 import { fileRoutes } from "./files.ts";
@@ -12,6 +11,7 @@ import { searchRoute } from "./message_search.ts";
 import { messagesRoute } from "./messages.ts";
 import { operationsRoute } from "./operations.ts";
 import { queueGroups, raftRoute } from "./raft.ts";
+import { viewRoute } from "./route.ts";
 import { workRoute } from "./work.ts";
 
 export interface DashboardOptions extends FeedOptions {
@@ -31,11 +31,7 @@ export function dashboardRoutes(options: DashboardOptions): Route[] {
     topicRoute(client),
     groupRoute(options),
     workRoute(options),
-    raftRoute(
-      queueGroups(client, options.managersGroup),
-      (address, method, request, deadlineMs) =>
-        client.askServer(address, method, request, deadlineMs),
-    ),
+    raftRoute(queueGroups(client, options.managersGroup), client.askServer.bind(client)),
     ...(operations ? [operationsRoute(client)] : []),
   ];
 }
@@ -55,38 +51,30 @@ function eventsRoute(feed: Feed): Route {
 
 /** What is kept of a topic; the managers' status has the rest. */
 function topicRoute(client: Client): Route {
-  return {
-    method: "GET",
-    path: "/dashboard/topic",
-    async run({ parameters }) {
-      const { settings } = await client.topic(parameters.text("topic"));
-      return success({ ...settings });
-    },
-  };
+  return viewRoute("topic", async ({ parameters }) => {
+    const { settings } = await client.topic(parameters.text("topic"));
+    return { ...settings };
+  });
 }
 
 function groupRoute({ client, clock }: FeedOptions): Route {
-  return {
-    method: "GET",
-    path: "/dashboard/group",
-    async run({ parameters, leftMs }) {
-      const request = { group: parameters.text("group") };
-      const description = await client.managers.request(describeGroupMethod, request, leftMs());
-      const positions = await groupPositions(client, description);
-      return success({
-        generation: description.group.generation,
-        members: description.members.map(({ id, client, host, instance, lastHeardMs }) => ({
-          id,
-          client,
-          host,
-          instance,
-          heardMs: lastHeardMs === null ? null : clock.wallMs() - lastHeardMs,
-        })),
-        positions: positions.map(({ lost, ...position }) => ({
-          ...position,
-          lost: lost.map((range) => ({ ...range })),
-        })),
-      });
-    },
-  };
+  return viewRoute("group", async ({ parameters, leftMs }) => {
+    const request = { group: parameters.text("group") };
+    const description = await client.managers.request(describeGroupMethod, request, leftMs());
+    const positions = await groupPositions(client, description);
+    return {
+      generation: description.group.generation,
+      members: description.members.map(({ id, client, host, instance, lastHeardMs }) => ({
+        id,
+        client,
+        host,
+        instance,
+        heardMs: lastHeardMs === null ? null : clock.wallMs() - lastHeardMs,
+      })),
+      positions: positions.map(({ lost, ...position }) => ({
+        ...position,
+        lost: lost.map((range) => ({ ...range })),
+      })),
+    };
+  });
 }

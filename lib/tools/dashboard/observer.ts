@@ -17,7 +17,7 @@ import {
   messagesBetween,
   metricsMethod,
 } from "../../queue/protocol/mod.ts";
-import type { Contact, Evidence, GroupLag } from "../explain/evidence.ts";
+import { type Contact, type Evidence, evidenceOf, type GroupLag } from "../explain/evidence.ts";
 import { lagsIn, ofLivingGroups } from "../explain/lagging.ts";
 import { readPast } from "../explain/past.ts";
 import { missingGroupsOf } from "../explain/positions.ts";
@@ -105,29 +105,29 @@ export class Observer {
     );
     const lags = this.lags.at(nowMs, this.ledPartitions(status));
     const living = ofLivingGroups(lags, groups);
-    const progress = new Map();
     const { directories, pages } = this;
-    const seen = { status, stale, ageMs: 0, contacts, progress, stuck };
-    const evidence = { ...seen, lags: living, directories, pages };
+    const evidence = evidenceOf(status, {
+      stale,
+      contacts,
+      stuck,
+      lags: living,
+      directories,
+      pages,
+    });
     const figures = this.figures();
     return { evidence, atMs, groups, work, lags, figures, groupOf: raftGroup, rates };
   }
 
   private async lookAtManagers(): Promise<void> {
     const { client, clock } = this.options;
-    const [status, stale] = await readStatus((method, request, deadlineMs) =>
-      client.managers.request(method, request, deadlineMs)
-    );
+    const ask = client.managers.request.bind(client.managers);
+    const [status, stale] = await readStatus(ask);
     this.status = status;
     this.stale = stale;
     this.statusMs = clock.wallMs();
     this.forgetRemoved(status);
     this.measureRates(status);
-    const { groups } = await client.managers.request(
-      listGroupsMethod,
-      { consistency: "stale" },
-      LOOK_MS,
-    );
+    const { groups } = await ask(listGroupsMethod, { consistency: "stale" }, LOOK_MS);
     this.groups = groups;
     // All homes are asked: only where there is work.
     const hasWork = [...this.looks.values()].some((looks) => looks.at(-1)!.counters.hasWork);
@@ -135,18 +135,11 @@ export class Observer {
     this.hasNews = true;
     if (clock.monotonicMs() - this.readPastMs > PAST_MS) {
       this.readPastMs = clock.monotonicMs();
-      const past = await readPast(
-        (method, request, deadlineMs) => client.managers.request(method, request, deadlineMs),
-        clock.wallMs(),
-      );
+      const past = await readPast(ask, clock.wallMs());
       for (const [id, directory] of past.directories) this.directories.set(id, directory);
       for (const [id, http] of past.pages) this.pages.set(id, http);
     }
-    this.stuck = stale ? new Map() : await readStuck(
-      status,
-      (address, method, request, deadlineMs) =>
-        client.askServer(address, method, request, deadlineMs),
-    );
+    this.stuck = stale ? new Map() : await readStuck(status, client.askServer.bind(client));
   }
 
   /** What a server said last must not count when it is no member any more. */

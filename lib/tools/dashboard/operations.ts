@@ -17,6 +17,7 @@ import {
   rebalanceMethod,
 } from "../../queue/protocol/mod.ts";
 import { neededBrokers, partitionRows } from "../explain/cluster_state.ts";
+import { evidenceOf } from "../explain/evidence.ts";
 import { explainLoss } from "../explain/subjects.ts";
 import { copied } from "../explain/wording.ts";
 
@@ -196,9 +197,9 @@ async function drainEffect(
   const request = { consistency: "linearizable" } as const;
   const status = await client.managers.request(clusterStatusMethod, request, leftMs);
   const found = status.brokers.find(({ id }) => id === broker);
-  const nothing = { contacts: new Map(), progress: new Map(), stuck: new Map() };
+
   // Refuses unknown names.
-  explainLoss([broker], { status, stale: false, ageMs: 0, ...nothing });
+  explainLoss([broker], evidenceOf(status));
   const others = status.brokers.filter(({ id, alive, draining }) =>
     alive && !draining && id !== broker
   );

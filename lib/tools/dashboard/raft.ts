@@ -6,9 +6,10 @@ import { raftGroup } from "../../queue/broker/hosting_notes.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { Route } from "../../queue/http/exchange.ts";
 import { metadataMethod } from "../../queue/protocol/mod.ts";
-import { type Json, success } from "../../queue/http/message.ts";
+import type { Json } from "../../queue/http/message.ts";
 import { type RaftView, raftViewMethod } from "../../consensus/node/raft_view.ts";
 import { type AskServer, contactFailure } from "../explain/reading.ts";
+import { viewRoute } from "./route.ts";
 
 export interface GroupPlace {
   readonly group: string;
@@ -25,33 +26,29 @@ const PLACES_MS = 3_000;
  * the page has, by server, as `b1:17,b2:4`.
  */
 export function raftRoute(find: (subject: string) => Promise<GroupPlace>, ask: AskServer): Route {
-  return {
-    method: "GET",
-    path: "/dashboard/raft",
-    async run({ parameters, mayReadLog }) {
-      const subject = parameters.text("subject");
-      const known = new Map(
-        parameters.text("after").split(",").map((part) => {
-          const colon = part.lastIndexOf(":");
-          return [part.slice(0, colon), Number(part.slice(colon + 1)) || 0] as const;
-        }),
-      );
-      const { group, topic, servers } = await find(subject);
-      const withWords = mayReadLog(topic);
-      const nodes = await Promise.all(servers.map(async ({ name, address }): Promise<Json> => {
-        const request = { group, after: Math.max(0, Math.floor(known.get(name) ?? 0)) };
-        try {
-          const view = await ask(address, raftViewMethod, request, ANSWER_MS);
-          return view === null
-            ? { name, failure: "it has no replica of this group" }
-            : { name, failure: null, ...jsonOf(view, withWords) };
-        } catch (thrown) {
-          return { name, failure: contactFailure(thrown) ?? "it refused to answer" };
-        }
-      }));
-      return success({ subject, nodes });
-    },
-  };
+  return viewRoute("raft", async ({ parameters, mayReadLog }) => {
+    const subject = parameters.text("subject");
+    const known = new Map(
+      parameters.text("after").split(",").map((part) => {
+        const colon = part.lastIndexOf(":");
+        return [part.slice(0, colon), Number(part.slice(colon + 1)) || 0] as const;
+      }),
+    );
+    const { group, topic, servers } = await find(subject);
+    const withWords = mayReadLog(topic);
+    const nodes = await Promise.all(servers.map(async ({ name, address }): Promise<Json> => {
+      const request = { group, after: Math.max(0, Math.floor(known.get(name) ?? 0)) };
+      try {
+        const view = await ask(address, raftViewMethod, request, ANSWER_MS);
+        return view === null
+          ? { name, failure: "it has no replica of this group" }
+          : { name, failure: null, ...jsonOf(view, withWords) };
+      } catch (thrown) {
+        return { name, failure: contactFailure(thrown) ?? "it refused to answer" };
+      }
+    }));
+    return { subject, nodes };
+  });
 }
 
 function jsonOf({ nodes, progress, entries, events, ...rest }: RaftView, withWords: boolean) {

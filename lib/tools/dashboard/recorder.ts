@@ -10,7 +10,7 @@ import { every } from "../../base/periodic.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { type ClusterStatus, listGroupsMethod, messagesBetween } from "../../queue/protocol/mod.ts";
 import { brokerState, isOfUsers } from "../explain/cluster_state.ts";
-import type { Contact, GroupLag } from "../explain/evidence.ts";
+import { type Contact, evidenceOf, type GroupLag } from "../explain/evidence.ts";
 import { lagsByTopic, ofLivingGroups } from "../explain/lagging.ts";
 import { type AskServer, readContacts } from "../explain/reading.ts";
 import { type Moment, type Past, WHOLE_MS, withTrends } from "../explain/past.ts";
@@ -81,9 +81,7 @@ export class Recorder {
     const isFull = isNew || nowMs - this.figuresMs >= FIGURES_MS;
     const figures = isFull ? await this.count(status, nowMs) : {};
     const contacts = isFull ? this.contacts : await this.contactsNow(status);
-    const none = { progress: new Map(), stuck: new Map() };
-    const { lags } = this;
-    const seen = momentOf({ status, stale: false, ageMs: 0, contacts, lags, ...none });
+    const seen = momentOf(evidenceOf(status, { contacts, lags: this.lags }));
     const [directories, pages] = [this.directories, this.pages].map((one) =>
       Object.fromEntries(one)
     );

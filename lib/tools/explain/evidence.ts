@@ -82,6 +82,12 @@ export interface Evidence {
   readonly pages?: ReadonlyMap<string, string>;
 }
 
+/** The managers' present status, and whatever else was asked for. */
+export function evidenceOf(status: ClusterStatus, more: Partial<Evidence> = {}): Evidence {
+  const unasked = { contacts: new Map(), progress: new Map(), stuck: new Map() };
+  return { status, stale: false, ageMs: 0, ...unasked, ...more };
+}
+
 /** `fine`: as it should be; `busy`: on its way; `suspect`: may be wrong; `trouble`: is wrong. */
 export type Level = "fine" | "busy" | "suspect" | "trouble";
 const LEVELS: readonly Level[] = ["fine", "busy", "suspect", "trouble"];

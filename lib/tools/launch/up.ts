@@ -6,11 +6,11 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { DenoDisk } from "../../consensus/storage/deno_disk.ts";
 import { LOCK_FILE } from "../../consensus/storage/layout.ts";
-import { addMissingManagers } from "../admin/managers.ts";
-import type { Invocation } from "../cli/command.ts";
+import { ManagerChanges } from "../admin/managers.ts";
+import type { Invocation, Telling } from "../cli/command.ts";
 import type { FlagValues } from "../cli/flags.ts";
 import { tableLines } from "../cli/table.ts";
-import { printError, type Terminal } from "../cli/terminal.ts";
+import { printError, printResult, type ResultOutput } from "../cli/terminal.ts";
 import { clientAccess } from "../credentials/caller.ts";
 import type { SecretFlags } from "../credentials/secrets.ts";
 import type { TlsFlags } from "../credentials/tls_files.ts";
@@ -49,8 +49,8 @@ export async function runCluster(
       .catch(withOtherPorts)
       .then(() => whenReady(plan, clientAccess(flags), report, startedMs));
     if (await aborted(signal, ready)) return 0;
-    if (!await addManagers(blank, plan, flags, terminal, signal)) return 0;
-    await showReady(plan, cluster, json, terminal);
+    if (!await addManagers(blank, plan, flags, { json, terminal, signal })) return 0;
+    await showReady(plan, cluster, { json, terminal });
     await aborted(signal, new Promise(() => {}));
     return 0;
   } finally {
@@ -71,22 +71,16 @@ async function addManagers(
   blank: readonly Server[],
   { bootstrap }: Plan,
   flags: SecretFlags & TlsFlags,
-  terminal: Terminal,
-  signal: AbortSignal,
+  telling: Telling,
 ): Promise<boolean> {
   const wanted = blank.map(({ id, address }) => ({ name: id, address }));
   return await withManagers(
     { ...flags, bootstrap },
-    (ask, _, managers) => addMissingManagers({ ask, managers }, terminal, signal, wanted),
+    (ask, _, managers) => new ManagerChanges(ask, managers, telling).addMissing(wanted),
   );
 }
 
-async function showReady(
-  plan: Plan,
-  cluster: LocalCluster,
-  json: boolean,
-  terminal: Terminal,
-): Promise<void> {
+async function showReady(plan: Plan, cluster: LocalCluster, output: ResultOutput): Promise<void> {
   const processes = [...plan.managers, ...plan.brokers].map((server) => {
     const { role, id, address, http } = server;
     return { role, id, address, ...(http === null ? {} : { http }), pid: cluster.pidOf(id) };
@@ -96,11 +90,8 @@ async function showReady(
     return [role, id, address, http ?? "", pid];
   });
   const titles = ["ROLE", "ID", "ADDRESS", "HTTP", { title: "PID", align: "right" }] as const;
-  const lines = json
-    ? [JSON.stringify({ bootstrap, processes })]
-    : [...tableLines(titles, rows), "ready"];
-  await terminal.print(lines.join("\n"));
-  await terminal.flush();
+  await printResult(output, { bootstrap, processes }, [...tableLines(titles, rows), "ready"]);
+  await output.terminal.flush();
 }
 
 /** Waits for `work` or for the signal; true: the signal came first. */

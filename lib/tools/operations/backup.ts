@@ -7,7 +7,7 @@ import { readBatchHeader } from "../../queue/batch/batch_header.ts";
 import type { Telling } from "../cli/command.ts";
 import { Progress } from "../cli/progress.ts";
 import { counted } from "../cli/units.ts";
-import type { Terminal } from "../cli/terminal.ts";
+import { printResult, type ResultOutput, type Terminal } from "../cli/terminal.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { groupPositions } from "../../queue/client/group_offsets.ts";
 import { PartitionReads } from "../../queue/client/partition_reads.ts";
@@ -16,11 +16,10 @@ import {
   describeGroupMethod,
   listGroupsMethod,
   type TopicMetadata,
-  type TopicOption,
-  topicOptionsMethod,
   userDirectoryMethod,
 } from "../../queue/protocol/mod.ts";
 import { BackupWriter } from "./backup_file.ts";
+import { managerAsker, optionsByTopic } from "./managers_client.ts";
 
 const REQUEST_MS = 10_000;
 const FETCH_MS = 30_000;
@@ -40,7 +39,7 @@ export async function backUpTo(
       unlessAborted(backUp(client, writer, progress, withData), signal)
     );
     if (counts === null) writer.abandon();
-    else await report(terminal, json, "backed up", { file, ...counts });
+    else await report({ terminal, json }, "backed up", { file, ...counts });
     return counts !== null;
   } catch (thrown) {
     writer.abandon();
@@ -57,7 +56,7 @@ async function backUp(
   // Before the data: a group's offset is never beyond what is backed up of a partition.
   const positions = withData ? await allPositions(client) : [];
   const works = await allWork(client);
-  const options = await optionsByTopic(client);
+  const options = await optionsByTopic(managerAsker(client.managers, REQUEST_MS));
   const { clusterId, topics, brokers } = await client.refresh();
   writer.add({
     kind: "cluster",
@@ -105,14 +104,13 @@ export function newProgress(terminal: Terminal, silent: boolean, verb: string): 
 }
 
 export async function report(
-  terminal: Terminal,
-  json: boolean,
+  output: ResultOutput,
   verb: string,
   counts: { readonly file: string; readonly topics: number; readonly messages: number },
 ): Promise<void> {
   const { topics, messages } = counts;
   const text = `${counted(topics, "topic")} and ${counted(messages, "message")} ${verb}`;
-  await terminal.print(json ? JSON.stringify(counts) : text);
+  await printResult(output, counts, text);
 }
 
 /** Work groups, with how far each has come. */
@@ -120,18 +118,6 @@ async function allWork(client: Client): Promise<SavedWork[]> {
   const names = (await workGroups(client)).map(({ group }) => group);
   const found = await Promise.all(names.map((group) => saveWork(client, group)));
   return found.filter((work) => work !== null);
-}
-
-/** Settings beside retention; a cluster of the first level has none. */
-export async function optionsByTopic(client: Client): Promise<Map<string, readonly TopicOption[]>> {
-  try {
-    const request = { consistency: "linearizable" } as const;
-    const { topics } = await client.managers.request(topicOptionsMethod, request, REQUEST_MS);
-    return new Map(topics.map(({ topic, options }) => [topic, options]));
-  } catch (thrown) {
-    if (toTrilogError(thrown).code === "unsupported_version") return new Map();
-    throw thrown;
-  }
 }
 
 export interface Position {

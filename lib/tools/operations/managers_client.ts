@@ -1,10 +1,12 @@
 /** How commands ask the managers, without a look at the rest of the cluster. */
 
+import { toTrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
+import { REQUEST_MS } from "../../queue/client/client.ts";
 import { Managers } from "../../queue/client/managers.ts";
 import { askMethod } from "../../queue/protocol/calls.ts";
-import type { Method } from "../../queue/protocol/mod.ts";
+import { type Method, type TopicOption, topicOptionsMethod } from "../../queue/protocol/mod.ts";
 import type { AskServer } from "../explain/reading.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import {
@@ -21,9 +23,6 @@ import type { SecretFlags } from "../credentials/secrets.ts";
 import type { TlsFlags } from "../credentials/tls_files.ts";
 import type { Flags } from "../cli/flags.ts";
 
-/** Time for a request that a person waits for, in milliseconds. */
-const REQUEST_MS = 5_000;
-
 /**
  * Asks whichever manager can answer; rejects after `deadlineMs`. `heldMs`: see `Managers.request`.
  */
@@ -33,6 +32,12 @@ export type Ask = <Request, Answer>(
   deadlineMs?: number,
   heldMs?: number,
 ) => Promise<Answer>;
+
+/** `usualMs`: the deadline where a request names none. */
+export function managerAsker(managers: Managers, usualMs = REQUEST_MS): Ask {
+  return (method, request, deadlineMs = usualMs, heldMs) =>
+    managers.request(method, request, deadlineMs, heldMs);
+}
 
 /** Asks single servers over the connections of `caller`. */
 export function serverAsker(caller: Caller): AskServer {
@@ -48,12 +53,7 @@ export async function withManagers<T>(
   const rpc = newCaller(flags, "trilog");
   const managers = new Managers(rpc, systemClock, systemRandom, flags.bootstrap);
   try {
-    return await run(
-      (method, request, deadlineMs = REQUEST_MS, heldMs) =>
-        managers.request(method, request, deadlineMs, heldMs),
-      rpc,
-      managers,
-    );
+    return await run(managerAsker(managers), rpc, managers);
   } finally {
     rpc.close();
   }
@@ -87,6 +87,17 @@ export function managersCommand<
         async (...given) => await run(context as never, ...given) ?? exitStatus.done,
       ),
   });
+}
+
+/** Settings beside retention; a cluster of the first level has none. */
+export async function optionsByTopic(ask: Ask): Promise<Map<string, readonly TopicOption[]>> {
+  try {
+    const { topics } = await ask(topicOptionsMethod, { consistency: "linearizable" });
+    return new Map(topics.map(({ topic, options }) => [topic, options]));
+  } catch (thrown) {
+    if (toTrilogError(thrown).code === "unsupported_version") return new Map();
+    throw thrown;
+  }
 }
 
 /** Names a change, so that its repeats are recognised. */

@@ -5,7 +5,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Telling } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
-import { printError, printLines } from "../cli/terminal.ts";
+import { printError, printResult } from "../cli/terminal.ts";
 import { groupedNumber } from "../cli/units.ts";
 import {
   type ClusterStatus,
@@ -35,7 +35,7 @@ export interface PartitionRecovery extends Telling {
 
 /** Resolves with the exit status when all that go on have a leader. */
 export async function recoverPartitions(recovery: PartitionRecovery): Promise<number> {
-  const { ask, caller, named, acceptLoss, json, terminal, signal } = recovery;
+  const { ask, caller, named, acceptLoss, terminal, signal } = recovery;
   const places = named.length > 0 ? named : await withoutMajority(ask, caller);
   const recovered: Place[] = [];
   let refused = 0;
@@ -46,10 +46,8 @@ export async function recoverPartitions(recovery: PartitionRecovery): Promise<nu
         await goOn(ask, place, finding);
         recovered.push(place);
       }
-      const shown = json
-        ? [JSON.stringify(findingObject(finding, acceptLoss))]
-        : findingLines(nameOf(place), finding, acceptLoss);
-      await printLines(terminal, shown);
+      const lines = findingLines(nameOf(place), finding, acceptLoss);
+      await printResult(recovery, findingObject(finding, acceptLoss), lines);
     } catch (thrown) {
       // The others do not depend on this one.
       if (places.length === 1 || signal.aborted) throw thrown;
@@ -96,17 +94,10 @@ async function withoutMajority(ask: Ask, caller: Caller): Promise<readonly Place
 
 /** Has the managers continue a partition with the survivor that was found. */
 async function goOn(ask: Ask, { topic, partition }: Place, finding: Finding): Promise<void> {
-  const { survivor: { replicaId }, survivors: [{ quorums }], nextOffset, status: { epoch } } =
+  const { survivor: { replicaId: survivor }, survivors: [{ quorums }], nextOffset, status } =
     finding;
-  const requestId = newRequestId();
-  const what = { topic, partition, epoch };
-  await ask(recoverPartitionMethod, {
-    requestId,
-    ...what,
-    survivor: replicaId,
-    endOffset: nextOffset,
-    quorums,
-  });
+  const what = { requestId: newRequestId(), topic, partition, epoch: status.epoch };
+  await ask(recoverPartitionMethod, { ...what, survivor, endOffset: nextOffset, quorums });
 }
 
 interface Finding {

@@ -53,7 +53,7 @@ export async function restoreFrom(
     }
   });
   const { messages } = restoring;
-  await report(terminal, json, "restored", { file, topics: topics.length, messages });
+  await report({ terminal, json }, "restored", { file, topics: topics.length, messages });
 }
 
 /** Throws `unsupported_version` where the cluster's level is too low for what is in a backup. */

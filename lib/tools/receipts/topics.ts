@@ -5,7 +5,7 @@ import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { PartitionReads } from "../../queue/client/partition_reads.ts";
 import { compactedMethod, isUntilDone, lostOffsetsMethod } from "../../queue/protocol/mod.ts";
-import { optionsByTopic } from "../operations/backup.ts";
+import { managerAsker, optionsByTopic } from "../operations/managers_client.ts";
 
 const BOUNDS = { deadlineMs: 10_000 };
 
@@ -49,7 +49,7 @@ async function droppedIn(client: Client, topic: string, partition: number) {
   const [start, { settings }, options, { ranges }, { last }] = await Promise.all([
     client.offset(topic, partition, "earliest"),
     client.topic(topic),
-    optionsByTopic(client),
+    optionsByTopic(managerAsker(client.managers, BOUNDS.deadlineMs)),
     client.partitionRequest(topic, partition, lostOffsetsMethod, {}, BOUNDS)
       .catch(whereUnknown({ ranges: [] })),
     client.partitionRequest(topic, partition, compactedMethod, {}, BOUNDS)
