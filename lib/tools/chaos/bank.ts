@@ -4,49 +4,33 @@
  * the same sum.
  */
 
-import { sleep } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
-import { systemClock } from "../../base/system_clock.ts";
 import { formatCents } from "../../apps/bank/amounts.ts";
 import type { HistoryEvent } from "../check/history_event.ts";
 import type { OpenOperation } from "../check/recorder.ts";
 import { counted } from "../cli/units.ts";
-import { Clients, type Request } from "./asking.ts";
+import type { Request } from "./asking.ts";
 import { GroupServers } from "./group_servers.ts";
-import type { Answer, Terminal } from "./terminal.ts";
-import { eventually } from "./waiting.ts";
-import { type Scene, Workers, type Workload } from "./workload.ts";
+import type { Answer } from "./terminal.ts";
+import type { Scene, Workload } from "./workload.ts";
 
 const ACCOUNTS = ["p1", "p2", "p3", "p4", "p5"];
 const OPENING_CENTS = 100_000;
 export const TOTAL_CENTS = ACCOUNTS.length * OPENING_CENTS;
 const CUSTOMERS_PER_ATM = 5;
-const OPENING_MS = 30_000;
 
 export async function startBank(scene: Scene): Promise<Workload> {
   const { random, history } = scene;
   const servers = await GroupServers.start(scene, "atm");
-  const { terminals } = servers;
-  const clients = new Clients(history, random, terminals);
-  await eventually("a bank that answers", async () => {
-    const { ok, message } = await terminals[0].ask("accounts");
-    if (!ok) throw new TrilogError("unavailable", message);
-  }, OPENING_MS);
+  const { terminals, clients } = servers;
   for (const account of ACCOUNTS) await clients.demand("manager", terminals[0], opening(account));
-  const workers = new Workers();
+
   for (let customer = 1; customer <= CUSTOMERS_PER_ATM * terminals.length; customer += 1) {
     const terminal = terminals[customer % terminals.length];
-    let process = `customer${customer}`;
-    workers.start(async () => {
-      process = await clients.ask(process, terminal, nextRequest(random));
-      await sleep(systemClock, random.between(0, 30));
-    });
+    servers.addClient(`customer${customer}`, terminal, () => nextRequest(random));
   }
-  const readAll = async (terminal: Terminal, number: number) => {
-    await clients.demand(`auditor${number}`, terminal, ALL_ACCOUNTS);
-  };
-  return servers.workload(workers, readAll, () => {
+  return servers.workload("auditor", () => [ALL_ACCOUNTS], () => {
     const looks = counted(auditMoney(history.events, TOTAL_CENTS), "look");
     const transfers = history.events.filter(({ f, type }) => f === "transfer" && type === "ok");
     return {

@@ -54,7 +54,7 @@ async function kill(fleet: Fleet, random: Prng, victim: Server): Promise<Lasting
     servers,
     async end() {
       for (const server of servers) fleet.restart(server);
-      await Promise.all(servers.map((server) => fleet.listening(server)));
+      await fleet.listening(servers);
       return true;
     },
   };
@@ -82,7 +82,7 @@ function power(fleet: Fleet, _: Prng, __: Server): Lasting {
         lost += shim.losePower();
         fleet.restart(server);
       }
-      await Promise.all(servers.map((server) => fleet.listening(server)));
+      await fleet.listening(servers);
       return lost > 0;
     },
   };
@@ -206,7 +206,7 @@ function ioError(fleet: Fleet, random: Prng, victim: Server): Lasting | Promise<
       if (victim.wanted) return false;
       await ended(victim, what, END_MS);
       fleet.restart(victim);
-      await fleet.listening(victim);
+      await victim.started;
       return true;
     },
   };
@@ -240,7 +240,7 @@ async function readError(
         fleet.restart(victim);
       }
       victim.wanted = true;
-      await fleet.listening(victim);
+      await victim.started;
       return failed() > 0;
     },
   };

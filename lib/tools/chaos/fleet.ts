@@ -105,8 +105,16 @@ export class Fleet {
     this.servers.push({ ...fields, ...this.start(fields) });
   }
 
-  async listening(server: Server): Promise<void> {
-    await server.started;
+  /** Starts the servers of one Raft group, named by the first letter of their program. */
+  async launchPeers(program: string, count: number, more: readonly string[]): Promise<Place[]> {
+    const places = Array.from({ length: count }, (_, at) => this.place(`${program[0]}${at + 1}`));
+    const peers = places.map(({ name, advertised }) => `${name}=${advertised}`).join(",");
+    for (const place of places) await this.launch(place, program, ["--peers", peers, ...more]);
+    return places;
+  }
+
+  async listening(servers: readonly Server[] = this.servers): Promise<void> {
+    await Promise.all(servers.map(({ started }) => started));
   }
 
   async kill(server: Server): Promise<void> {

@@ -1,61 +1,80 @@
 /** The servers of a bank or a key-value store: one Raft group, a terminal at each of its nodes. */
 
+import { sleep } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { AtmClient, bankRepl } from "../../apps/bank/client.ts";
 import { KvClient, KvRemoteBackend, kvRepl } from "../../apps/kv/client.ts";
 import { type Backend, RemoteBackend } from "../../consensus/node/backends.ts";
-import type { Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
+import type { Caller } from "../../consensus/net/rpc_client.ts";
 import type { NodeStatus } from "../../consensus/node/protocol.ts";
 import type { Repl } from "../cli/repl.ts";
 import { roundedDuration } from "../cli/units.ts";
 import { newCaller } from "../credentials/caller.ts";
-import { type Fleet, SEGMENT_BYTES } from "./fleet.ts";
+import { Clients, type Request } from "./asking.ts";
+import { SEGMENT_BYTES } from "./fleet.ts";
 import { Terminal } from "./terminal.ts";
-import type { Proof, Scene, Workers, Workload } from "./workload.ts";
+import { eventually } from "./waiting.ts";
+import { type Proof, type Scene, Workers, type Workload } from "./workload.ts";
 
 /** A node that does not answer in this time is not asked for the leader. */
 const STATUS_MS = 500;
 /** Entries that a node may lack while clients go on. */
 const LAG = 100;
 const HEARD_MS = 1_000;
+const OPENING_MS = 30_000;
 const PATIENCE_MS = 60_000;
 
 type App = "atm" | "kv";
 
-export class GroupServers {
-  private constructor(
-    private readonly fleet: Fleet,
-    private readonly app: App,
-    private readonly caller: RpcClient,
-    /** For the states of the nodes. A client's own backend leads to the leader after a while. */
-    private readonly nodes: readonly Backend[],
-    /** One at each node, in the order of the nodes. */
-    readonly terminals: readonly Terminal[],
-  ) {}
+/** What each is called while it is waited for, and what it is asked meanwhile. */
+const OPENINGS = {
+  atm: ["a bank that answers", "accounts"],
+  kv: ["a store that answers", "list"],
+} as const;
 
-  static async start({ fleet, nodes: count }: Scene, app: App): Promise<GroupServers> {
-    const places = Array.from({ length: count }, (_, at) => fleet.place(`${app[0]}${at + 1}`));
-    const peers = places.map(({ name, advertised }) => `${name}=${advertised}`).join(",");
-    for (const place of places) {
-      const serve = app === "atm" ? ["--serve"] : [];
-      const rest = ["--peers", peers, "--segment-bytes", SEGMENT_BYTES, ...serve];
-      await fleet.launch(place, app, rest);
-    }
-    await Promise.all(fleet.servers.map((server) => fleet.listening(server)));
-    const caller = newCaller({}, "chaos");
-    const nodes = places.map(({ address }) => new RemoteBackend(caller, [address], systemClock));
-    const terminals = places.map(({ address }) => new Terminal(replOf(app, caller, address)));
-    return new GroupServers(fleet, app, caller, nodes, terminals);
+export class GroupServers {
+  /** One at each node, in the order of the nodes. */
+  readonly terminals: readonly Terminal[];
+  readonly clients: Clients;
+  private readonly workers = new Workers();
+  private readonly caller = newCaller({}, "chaos");
+  /** For the states of the nodes. A client's own backend leads to the leader after a while. */
+  private readonly nodes: readonly Backend[];
+
+  private constructor(private readonly scene: Scene, private readonly app: App) {
+    const addresses = scene.fleet.servers.map(({ address }) => address);
+    this.nodes = addresses.map((address) => new RemoteBackend(this.caller, [address], systemClock));
+    this.terminals = addresses.map((address) => new Terminal(replOf(app, this.caller, address)));
+    this.clients = new Clients(scene.history, scene.random, this.terminals);
   }
 
-  /** The workload of `workers`. At the end `readAll` reads the whole state at each terminal. */
-  workload(
-    workers: Workers,
-    readAll: (terminal: Terminal, number: number) => Promise<void>,
-    proof: () => Proof,
-  ): Workload {
+  /** Resolves when the first node answers. */
+  static async start(scene: Scene, app: App): Promise<GroupServers> {
+    const serve = app === "atm" ? ["--serve"] : [];
+    await scene.fleet.launchPeers(app, scene.nodes, ["--segment-bytes", SEGMENT_BYTES, ...serve]);
+    await scene.fleet.listening();
+    const servers = new GroupServers(scene, app);
+    const [what, line] = OPENINGS[app];
+    await eventually(what, async () => {
+      const { ok, message } = await servers.terminals[0].ask(line);
+      if (!ok) throw new TrilogError("unavailable", message);
+    }, OPENING_MS);
+    return servers;
+  }
+
+  /** A client asks what `next` gives, again and again, under the name `process` at first. */
+  addClient(process: string, terminal: Terminal, next: () => Request): void {
+    this.workers.start(async () => {
+      process = await this.clients.ask(process, terminal, next());
+      await sleep(systemClock, this.scene.random.between(0, 30));
+    });
+  }
+
+  /** The workload of its clients. At the end a `reader` asks for the `whole` state at each terminal. */
+  workload(reader: string, whole: () => readonly Request[], proof: () => Proof): Workload {
+    const { workers } = this;
     return {
       leaders: () => this.leaders(),
       whole: () => this.whole(),
@@ -65,7 +84,11 @@ export class GroupServers {
         await this.whole();
         await workers.stop();
         await this.level();
-        for (const [at, terminal] of this.terminals.entries()) await readAll(terminal, at + 1);
+        for (const [at, terminal] of this.terminals.entries()) {
+          for (const request of whole()) {
+            await this.clients.demand(`${reader}${at + 1}`, terminal, request);
+          }
+        }
         const { claim, work, lines } = proof();
         const slowestMs = Math.max(...this.terminals.map(({ slowestMs }) => slowestMs));
         const slowest = `the slowest answer took ${roundedDuration(slowestMs)}`;
@@ -84,7 +107,7 @@ export class GroupServers {
    * must be at work: in a quiescent group no node is heard.
    */
   private async whole(): Promise<void> {
-    await this.fleet.eventually("all servers to be voters", async () => {
+    await this.scene.fleet.eventually("all servers to be voters", async () => {
       const leader = leaderOf(await this.statuses());
       if (leader === undefined) throw noneYet("there is no leader");
       const missing = leader.members.filter((member) => !isWhole(member, leader.name));
@@ -95,7 +118,7 @@ export class GroupServers {
 
   /** Waits until every node has applied the same entries and follows the same leader. */
   private async level(): Promise<void> {
-    await this.fleet.eventually("all servers to have applied the same", async () => {
+    await this.scene.fleet.eventually("all servers to have applied the same", async () => {
       const all = await this.statuses();
       const states = new Set(all.map((status) => `${status?.leader} ${status?.applied}`));
       if (states.size !== 1 || !all[0]?.leader) throw noneYet([...states].join(", "));

@@ -32,19 +32,15 @@ export class QueueServers {
   }
 
   static async start({ fleet, random, nodes }: Scene): Promise<QueueServers> {
-    const managers = Array.from({ length: MANAGERS }, (_, at) => fleet.place(`m${at + 1}`));
-    const peers = managers.map(({ name, advertised }) => `${name}=${advertised}`).join(",");
     // In half of the runs the replicas of a broker that is away are soon rebuilt elsewhere.
     const impatient = random.chance(0.5) ? ["--time-to-dead", "2s", "--replace-after", "1s"] : [];
-    for (const place of managers) {
-      await fleet.launch(place, "manager", ["--peers", peers, ...impatient]);
-    }
+    const managers = await fleet.launchPeers("manager", MANAGERS, impatient);
     const known = managers.map(({ advertised }) => advertised).join(",");
     for (let at = 1; at <= nodes; at += 1) {
       const place = fleet.place(`b${at}`);
       await fleet.launch(place, "broker", ["--managers", known, "--segment-bytes", SEGMENT_BYTES]);
     }
-    await Promise.all(fleet.servers.map((server) => fleet.listening(server)));
+    await fleet.listening();
     const servers = new QueueServers(fleet, nodes, managers.map(({ address }) => address));
     await servers.whole();
     return servers;

@@ -3,22 +3,16 @@
  * key is left for a new one after a while: each is checked by itself.
  */
 
-import { sleep } from "../../base/clock.ts";
-import { TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
-import { systemClock } from "../../base/system_clock.ts";
 import type { OpenOperation } from "../check/recorder.ts";
 import { counted } from "../cli/units.ts";
-import { Clients, type Request } from "./asking.ts";
+import type { Request } from "./asking.ts";
 import { GroupServers } from "./group_servers.ts";
-import type { Terminal } from "./terminal.ts";
-import { eventually } from "./waiting.ts";
-import { type Scene, Workers, type Workload } from "./workload.ts";
+import type { Scene, Workload } from "./workload.ts";
 
 const SLOTS = 3;
 /** Operations on a key before the next takes its place. */
 const OPERATIONS_PER_KEY = 200;
-const OPENING_MS = 30_000;
 
 /** Chooses what to ask; keeps the value that was last seen or written under each key. */
 class Choices {
@@ -87,27 +81,11 @@ class Choices {
 export async function startRegister(scene: Scene): Promise<Workload> {
   const { random, history } = scene;
   const servers = await GroupServers.start(scene, "kv");
-  const { terminals } = servers;
-  const clients = new Clients(history, random, terminals);
   const choices = new Choices(random);
-  await eventually("a store that answers", async () => {
-    const { ok, message } = await terminals[0].ask("list");
-    if (!ok) throw new TrilogError("unavailable", message);
-  }, OPENING_MS);
-  const workers = new Workers();
-  for (const [at, terminal] of terminals.entries()) {
-    let process = `client${at + 1}`;
-    workers.start(async () => {
-      process = await clients.ask(process, terminal, choices.next());
-      await sleep(systemClock, random.between(0, 30));
-    });
+  for (const [at, terminal] of servers.terminals.entries()) {
+    servers.addClient(`client${at + 1}`, terminal, () => choices.next());
   }
-  const readAll = async (terminal: Terminal, number: number) => {
-    for (const request of choices.all()) {
-      await clients.demand(`reader${number}`, terminal, request);
-    }
-  };
-  return servers.workload(workers, readAll, () => {
+  return servers.workload("reader", () => choices.all(), () => {
     const done = history.events.filter(({ type }) => type === "ok");
     const reads = done.filter(({ f }) => f === "read").length;
     const work = `${counted(reads, "read")}, ${counted(done.length - reads, "write")}`;

@@ -4,8 +4,7 @@
  * of the few files that may touch `Deno`.
  */
 
-import { fileURLToPath } from "node:url";
-import { TrilogError } from "../../base/errors.ts";
+import { bundle } from "../lab/deno_page.ts";
 
 export interface Course {
   /** A module without imports. */
@@ -29,24 +28,14 @@ export async function course(): Promise<Course> {
 /** From this checkout. */
 export async function bundleCourse(): Promise<Course> {
   const root = new URL("../../../", import.meta.url);
-  const path = (name: string) => fileURLToPath(new URL(name, root));
-  const directory = await Deno.makeTempDir({ prefix: "trilog-course-" });
-  try {
-    const config = JSON.parse(await Deno.readTextFile(path("deno.json")));
-    const [map, output] = [`${directory}/imports.json`, `${directory}/player.js`];
-    const own = { "@std/assert": new URL("lib/tools/grade/assertions.ts", root).href };
-    await Deno.writeTextFile(map, JSON.stringify({ imports: { ...config.imports, ...own } }));
-    const options = ["--quiet", "--no-lock", "--platform", "deno", "--import-map", map];
-    await runDeno(["bundle", ...options, "--output", output, path("tests/scenarios/player.ts")]);
-    const textOf = (name: string) => Deno.readTextFileSync(path(`docs/course/${name}`));
-    return {
-      player: await Deno.readTextFile(output),
-      assignments: await assignmentsIn(root),
-      handOut: Object.fromEntries(HAND_OUT.map((name) => [name, textOf(name)])),
-    };
-  } finally {
-    await Deno.remove(directory, { recursive: true });
-  }
+  const own = { "@std/assert": new URL("lib/tools/grade/assertions.ts", root).href };
+  const player = new URL("tests/scenarios/player.ts", root);
+  const textOf = (name: string) => Deno.readTextFileSync(new URL(`docs/course/${name}`, root));
+  return {
+    player: await bundle("prepare the course", player, own, ["--platform", "deno"]),
+    assignments: await assignmentsIn(root),
+    handOut: Object.fromEntries(HAND_OUT.map((name) => [name, textOf(name)])),
+  };
 }
 
 /** The scenarios of each assignment. */
@@ -57,15 +46,4 @@ async function assignmentsIn(root: URL): Promise<Course["assignments"]> {
   };
   const lists = Object.entries(assignments);
   return Object.fromEntries(lists.map(([name, all]) => [name, all.map((one) => one.name)]));
-}
-
-async function runDeno(args: readonly string[]): Promise<void> {
-  const { success, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: [...args],
-    env: { NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" },
-    stdin: "null",
-  }).output();
-  if (success) return;
-  const reason = new TextDecoder().decode(stderr).trim().split("\n")[0];
-  throw new TrilogError("unavailable", `Cannot prepare the course: ${reason}`);
 }

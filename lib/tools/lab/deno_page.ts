@@ -20,33 +20,45 @@ export async function pageParts(): Promise<PageParts> {
 
 /** Bundles the page of this checkout. It takes about a second. */
 export async function bundlePage(): Promise<PageParts> {
-  const directory = await Deno.makeTempDir({ prefix: "trilog-lab-" });
-  try {
-    const script = await bundle(directory);
-    const here = (name: string) => Deno.readTextFile(new URL(name, import.meta.url));
-    const style = SHARED_FILES["/web/style.css"] + FAILURE_STYLE +
-      await here("page/style.css");
-    return { script, style, licences: await here("page/LICENCES") };
-  } finally {
-    await Deno.remove(directory, { recursive: true });
-  }
+  const inPage = { "node:zlib": new URL("page/zlib.ts", import.meta.url).href };
+  const main = new URL("page/main.ts", import.meta.url);
+  const script = await bundle("bundle the lab's page", main, inPage, [
+    "--minify",
+    "--platform",
+    "browser",
+  ]);
+  const here = (name: string) => Deno.readTextFile(new URL(name, import.meta.url));
+  const style = SHARED_FILES["/web/style.css"] + FAILURE_STYLE + await here("page/style.css");
+  return { script, style, licences: await here("page/LICENCES") };
 }
 
-async function bundle(directory: string): Promise<string> {
+/**
+ * A module of this checkout with all that it imports; `replaced`: imports that lead elsewhere. Rejects
+ * with `unavailable`, and says that it cannot `act`.
+ */
+export async function bundle(
+  act: string,
+  main: URL,
+  replaced: Readonly<Record<string, string>>,
+  flags: readonly string[],
+): Promise<string> {
   const config = JSON.parse(
     await Deno.readTextFile(new URL("../../../deno.json", import.meta.url)),
   );
-  const inPage = { "node:zlib": new URL("page/zlib.ts", import.meta.url).href };
-  const [map, output] = [`${directory}/imports.json`, `${directory}/page.js`];
-  await Deno.writeTextFile(map, JSON.stringify({ imports: { ...config.imports, ...inPage } }));
-  const main = fileURLToPath(new URL("page/main.ts", import.meta.url));
-  const options = ["--quiet", "--no-lock", "--minify", "--platform", "browser"];
-  const { success, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["bundle", ...options, "--import-map", map, "--output", output, main],
-    env: { NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" },
-    stdin: "null",
-  }).output();
-  if (success) return await Deno.readTextFile(output);
-  const reason = new TextDecoder().decode(stderr).trim().split("\n")[0];
-  throw new TrilogError("unavailable", `Cannot bundle the lab's page: ${reason}`);
+  const directory = await Deno.makeTempDir({ prefix: "trilog-bundle-" });
+  try {
+    const [map, output] = [`${directory}/imports.json`, `${directory}/bundle.js`];
+    await Deno.writeTextFile(map, JSON.stringify({ imports: { ...config.imports, ...replaced } }));
+    const files = ["--import-map", map, "--output", output, fileURLToPath(main)];
+    const { success, stderr } = await new Deno.Command(Deno.execPath(), {
+      args: ["bundle", "--quiet", "--no-lock", ...flags, ...files],
+      env: { NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" },
+      stdin: "null",
+    }).output();
+    if (success) return await Deno.readTextFile(output);
+    const reason = new TextDecoder().decode(stderr).trim().split("\n")[0];
+    throw new TrilogError("unavailable", `Cannot ${act}: ${reason}`);
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
 }

@@ -3,7 +3,7 @@
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { type BatchHeader, NO_PRODUCER, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../queue/batch/batch_reader.ts";
-import type { Client } from "../../queue/client/client.ts";
+import { type Client, REQUEST_MS } from "../../queue/client/client.ts";
 import { homeOf } from "../../queue/client/homes.ts";
 import { PartitionReads } from "../../queue/client/partition_reads.ts";
 import { saveWork, workGroups } from "../../queue/client/work_groups.ts";
@@ -20,7 +20,6 @@ import {
   traceMethod,
 } from "../../queue/protocol/mod.ts";
 
-const REQUEST_MS = 5_000;
 /** A broker that is gone must not keep the others' answers back. */
 const BROKER_MS = 2_000;
 
@@ -182,7 +181,7 @@ async function workOf(client: Client, place: Place): Promise<GroupLife[]> {
 }
 
 /** What a work group has made of the job with this offset. */
-export function jobIn(
+function jobIn(
   lane: SavedLane | undefined,
   offset: number,
 ): Pick<GroupLife, "state" | "tries" | "atMs"> {

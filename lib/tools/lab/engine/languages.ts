@@ -18,7 +18,7 @@ export interface Request {
 export interface Language {
   /** The request that a line asks for; a text says what is wrong with the line. */
   parse(line: string, requestId: string): Request | string;
-  describe(command: Uint8Array): string;
+
   readonly examples: readonly string[];
 }
 
@@ -27,7 +27,7 @@ const words: Language = {
     line.trim() === "read"
       ? { method: "query", body: utf8(""), answerText: textOf }
       : { method: "command", body: utf8(line.trim()), answerText: textOf },
-  describe: (command) => textOf(command),
+
   examples: ["x", "y", "read"],
 };
 
@@ -59,7 +59,7 @@ function languageOf(application: AnyApplication, examples: readonly string[]): L
       const question = page === undefined ? request : { op: request.op, ...page(request) };
       return { method: "query", body: application.encodeQuestion(question), answerText };
     },
-    describe: application.describeCommand,
+
     examples,
   };
 }

@@ -7,7 +7,7 @@ import { displayText } from "../../../base/bytes.ts";
 import { type RecordedState, type Recording, serverName } from "../../failure/recording.ts";
 import type { LabEvent } from "./lab_event.ts";
 import type { Flight } from "./observer.ts";
-import type { CellView, NodeView } from "./view.ts";
+import { type CellView, emptyView, type NodeView } from "./view.ts";
 
 export type {
   RecordedCall,
@@ -58,24 +58,18 @@ function nodeView(
 ): NodeView {
   const last = log.at(-1)?.index ?? 0;
   return {
-    name: serverName(server),
+    ...emptyView(serverName(server), []),
     state: state?.up === true ? "running" : "down",
     role: state?.isLeader === true ? "leader" : "follower",
     term: state?.term ?? 0,
-    vote: null,
-    leader: null,
-    tally: null,
+
     commit: last,
     applied: last,
     synced: last,
     first: log[0]?.index ?? 1,
     last,
-    timer: null,
-    leaseMs: null,
-    isMember: true,
-    isLearner: false,
+
     cells: log.filter(({ index }) => index > after),
-    troubles: [],
   };
 }
 

@@ -141,7 +141,7 @@ export class Viewer {
   }
 }
 
-function emptyView(name: string, troubles: readonly string[]): NodeView {
+export function emptyView(name: string, troubles: readonly string[]): NodeView {
   return {
     name,
     state: "down",
