@@ -2,7 +2,7 @@
 
 import { html, render, useEffect } from "./preact.js";
 import { checkToken, store, useStore } from "./store.js";
-import { Note, useAnswer } from "./parts.js";
+import { useAnswer, Waiting } from "./parts.js";
 import { SignIn, ThemeButton } from "./frame.js";
 import { Findings } from "./findings.js";
 import { Raft } from "./raft.js";
@@ -35,9 +35,7 @@ function App() {
       ${store.needsToken
         ? html`<${SignIn} />`
         : answer === null
-        ? html`<${Note} kind=${failure === null ? "loading" : "failed"}>${
-          failure ?? "Asking the nodes …"
-        }<//>`
+        ? html`<${Waiting} failure=${failure} text="Asking the nodes …" />`
         : html`
           <${Findings} findings=${answer.findings} />
           <${Raft} rest=${[]} subjects=${[

@@ -2,9 +2,21 @@
 
 import { html } from "./preact.js";
 import { entriesOf, store } from "./store.js";
-import { ago, Badge, duration, Note, Sparkline, useAnswer, whole } from "./parts.js";
+import {
+  ago,
+  Badge,
+  duration,
+  Failure,
+  linkTo,
+  Note,
+  Sparkline,
+  time,
+  useAnswer,
+  Waiting,
+  whole,
+} from "./parts.js";
 import { ClientCommand } from "./findings.js";
-import { Table } from "./table.js";
+import { PLACE_COLUMN, placeOf, PlainTable, Table } from "./table.js";
 import { behindFor } from "./topics.js";
 import { Work } from "./work.js";
 
@@ -34,7 +46,7 @@ const GROUP_COLUMNS = [
   {
     title: "Group",
     value: ({ id }) => id,
-    cell: (id) => html`<a href=${`#/groups/${encodeURIComponent(id)}`}>${id}</a>`,
+    cell: (id) => html`<a href=${linkTo("groups", id)}>${id}</a>`,
   },
   {
     title: "State",
@@ -52,71 +64,44 @@ const GROUP_COLUMNS = [
   { title: "Topics", value: ({ topics }) => topics.join(", ") },
 ];
 
+const POSITION_COLUMNS = [
+  PLACE_COLUMN,
+  ["Committed", ({ committed }) => whole(committed), "number"],
+  ["End", ({ end }) => whole(end), "number"],
+  ["Behind", ({ lag }) => whole(lag), "number"],
+  ["Member", ({ owner }) => owner ?? "–", "mono"],
+];
+
 function Group({ name }) {
   const { answer, failure } = useAnswer(
     `/dashboard/group?group=${encodeURIComponent(name)}`,
     2_000,
   );
   if (answer === null) {
-    return html`<${Note} kind=${failure === null ? "loading" : "failed"}>${
-      failure ?? "Reading the group …"
-    }<//>`;
+    return html`<${Waiting} failure=${failure} text="Reading the group …" />`;
   }
   const { members, positions, generation } = answer;
+  const memberColumns = [
+    ["Member", ({ id }) => id, "mono"],
+    ["Client", ({ client }) => client || "–"],
+    ["Host", ({ host }) => host ?? "–", "mono"],
+    ["Instance", ({ instance }) => instance ?? "–"],
+    ["Partitions", ({ id }) => positions.filter(({ owner }) => owner === id).length, "number"],
+    ["Heard", ({ heardMs }) => ago(heardMs)],
+  ];
   return html`<section class="card"><h2>${name}</h2>
     <div class="sparks"><${Sparkline} title="Behind for" from=${(point) =>
     point.waits[name] ?? null} format=${duration} /></div>
     <p class="small soft">Generation ${
     whole(generation)
   }: it grows with each change of members. Read at ${
-    new Date(Date.now() + store.offsetMs).toLocaleTimeString("en-GB")
+    time(Date.now() + store.offsetMs)
   } from the leading manager and the partitions' leaders.</p>
-    ${failure !== null && html`<${Note} kind="failed">${failure}<//>`}
+    <${Failure} text=${failure} />
     ${
-    members.length === 0 ? html`<${Note} kind="empty">It has no members now.<//>` : html`
-      <div class="scroll" tabindex="0">
-        <table>
-          <thead>
-            <tr>
-              <th>Member</th>
-              <th>Client</th>
-              <th>Host</th>
-              <th>Instance</th>
-              <th class="number">Partitions</th>
-              <th>Heard</th>
-            </tr>
-          </thead>
-          <tbody>${members.map(({ id, client, host, instance, heardMs }) =>
-            html`
-              <tr key=${id}>
-                <td class="mono">${id}</td>
-                <td>${client || "–"}</td>
-                <td class="mono">${host ?? "–"}</td>
-                <td>${instance ?? "–"}</td>
-                <td class="number">${positions.filter(({ owner }) => owner === id).length}</td>
-                <td>${ago(heardMs)}</td>
-              </tr>
-            `
-          )}</tbody>
-        </table>
-      </div>
-    `
+    members.length === 0
+      ? html`<${Note} kind="empty">It has no members now.<//>`
+      : html`<${PlainTable} columns=${memberColumns} rows=${members} keyOf=${({ id }) => id} />`
   }
-    <div class="scroll tall" tabindex="0"><table>
-      <thead><tr><th>Partition</th><th class="number">Committed</th><th class="number">End</th><th class="number">Behind</th><th>Member</th></tr></thead>
-      <tbody>${
-    positions.map(({ topic, partition, committed, end, lag, owner }) =>
-      html`
-        <tr key=${`${topic}/${partition}`}>
-          <td><a href=${`#/topics/${
-            encodeURIComponent(topic)
-          }/${partition}`}>${topic}/${partition}</a></td>
-          <td class="number">${whole(committed)}</td>
-          <td class="number">${whole(end)}</td>
-          <td class="number">${whole(lag)}</td>
-          <td class="mono">${owner ?? "–"}</td>
-        </tr>
-      `
-    )
-  }</tbody></table></div></section>`;
+  <${PlainTable} columns=${POSITION_COLUMNS} rows=${positions} keyOf=${placeOf} isTall /></section>`;
 }

@@ -2,7 +2,18 @@
 
 import { html, useState } from "./preact.js";
 import { store } from "./store.js";
-import { Badge, brief, duration, Note, options, stamp, whole } from "./parts.js";
+import {
+  Badge,
+  brief,
+  duration,
+  Failure,
+  linkTo,
+  Note,
+  options,
+  stamp,
+  Waiting,
+  whole,
+} from "./parts.js";
 import { figuresAt, stateAt, usePast } from "./past.js";
 import { Timeline } from "./timeline.js";
 import { Bars } from "./topic_bars.js";
@@ -21,11 +32,9 @@ export function History() {
   const [chosenMs, choose] = useState(null);
   const nowMs = Date.now() + store.offsetMs;
   if (states.length === 0) {
-    return failure !== null
-      ? html`<${Note} kind="failed">${failure}<//>`
-      : isRead
+    return isRead && failure === null
       ? html`<${Note} kind="empty">Nothing is kept yet. It begins within a minute.<//>`
-      : html`<${Note} kind="loading">Reading the last day …<//>`;
+      : html`<${Waiting} failure=${failure} text="Reading the last day …" />`;
   }
   // A young cluster fills its timeline.
   const ageMs = nowMs - states[0].timeMs;
@@ -46,7 +55,7 @@ export function History() {
       <${Timeline} states=${states} acts=${acts} fromMs=${untilMs - lengthMs} untilMs=${untilMs}
         chosenMs=${chosenMs} choose=${choose} />
       <${Legend} />
-      ${failure !== null && html`<${Note} kind="failed">${failure}<//>`}
+      <${Failure} text=${failure} />
     </section>
     <${Then} state=${stateAt(states, shownMs)} figures=${figuresAt(states, shownMs)}
       atMs=${chosenMs} acts=${near} />
@@ -109,18 +118,16 @@ function Then({ state, figures, atMs, acts }) {
 
 function ServerThen({ id, moment: [is, leads, repairs] }) {
   const work = [leads > 0 && `leads ${whole(leads)}`, repairs > 0 && `repairs ${whole(repairs)}`];
-  return html`<span><a href=${`#/servers/${
-    encodeURIComponent(id)
-  }`}>${id}</a> <${Badge} state=${is} />
+  return html`<span><a href=${linkTo("servers", id)}>${id}</a> <${Badge} state=${is} />
     <span class="small soft"> ${work.filter((part) => part).join(", ")}</span></span>`;
 }
 
 function Figures({ rate, groups }) {
   return html`<p class="small soft">${rate !== null && `${brief(rate)} messages a second.`}${
     groups.map(({ group, topic, forMs }) =>
-      html`<span key=${`${group} ${topic}`}>${" "}<a href=${`#/groups/${
-        encodeURIComponent(group)
-      }`}>${group}</a>${` was ${duration(forMs)} behind in ${topic}.`}</span>`
+      html`<span key=${`${group} ${topic}`}>${" "}<a href=${
+        linkTo("groups", group)
+      }>${group}</a>${` was ${duration(forMs)} behind in ${topic}.`}</span>`
     )
   }</p>`;
 }

@@ -2,7 +2,8 @@
 
 import { html, useEffect, useState } from "./preact.js";
 import { ask } from "./store.js";
-import { bytes, momentOf, Note, options, stamp, useAnswer, whole } from "./parts.js";
+import { bytes, Failure, momentOf, Note, options, stamp, useAnswer, whole } from "./parts.js";
+import { PlainTable } from "./table.js";
 
 export function Messages({ topic, partition }) {
   const [place, setPlace] = useState("last=50");
@@ -44,7 +45,7 @@ export function Messages({ topic, partition }) {
     setForm(event.target.value)}>
         ${options(["text", "JSON", "hex"])}</select></label>
     </form>
-    ${(mistake ?? failure) !== null && html`<${Note} kind="failed">${mistake ?? failure}<//>`}
+    <${Failure} text=${mistake ?? failure} />
     ${
     answer === null
       ? failure === null && html`<${Note} kind="loading">Reading messages …<//>`
@@ -68,32 +69,17 @@ export function Messages({ topic, partition }) {
 }
 
 function MessageTable({ messages, form }) {
-  return html`
-    <div class="scroll tall" tabindex="0">
-      <table class="messages">
-        <thead>
-          <tr>
-            <th class="number">Offset</th>
-            <th>Time</th>
-            <th>Key</th>
-            <th>Value</th>
-          </tr>
-        </thead>
-        <tbody>${messages.map(({ offset, timeMs, key, value, headers }) =>
-          html`
-            <tr key=${offset}>
-              <td class="number">${whole(offset)}</td>
-              <td class="mono">${stamp(timeMs)}</td>
-              <td class="mono">${shown(key, form)}</td>
-              <td><pre>${shown(value, form)}</pre>${headers.map(([name, content]) =>
-                html`<div class="small soft mono">${name}: ${shown(content, "text")}</div>`
-              )}</td>
-            </tr>
-          `
-        )}</tbody>
-      </table>
-    </div>
-  `;
+  const header = ([name, content]) =>
+    html`<div class="small soft mono">${name}: ${shown(content, "text")}</div>`;
+  const columns = [
+    ["Offset", ({ offset }) => whole(offset), "number"],
+    ["Time", ({ timeMs }) => stamp(timeMs), "mono"],
+    ["Key", ({ key }) => shown(key, form), "mono"],
+    ["Value", ({ value, headers }) => html`<pre>${shown(value, form)}</pre>${headers.map(header)}`],
+  ];
+  return html`<${PlainTable} kind="messages" columns=${columns} rows=${messages} keyOf=${(
+    { offset },
+  ) => offset} isTall />`;
 }
 
 /** Messages that are looked for at a time. */

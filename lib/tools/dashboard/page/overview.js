@@ -10,6 +10,7 @@ import {
   brief,
   bytes,
   duration,
+  linkTo,
   milliseconds,
   Note,
   Sparkline,
@@ -50,7 +51,7 @@ function Headline() {
 }
 
 /** Names and values of what is counted at a server. */
-export function figuresOf({ kind, role, heardMs, syncP99Ms, commitP99Ms, ...more }) {
+export function Figures({ kind, role, heardMs, syncP99Ms, commitP99Ms, ...more }) {
   const { version, freeBytes } = more;
   const rows = kind === "manager"
     ? [["Role", role], ["Behind", more.behind === null ? "–" : `${whole(more.behind)} entries`]]
@@ -64,7 +65,14 @@ export function figuresOf({ kind, role, heardMs, syncP99Ms, commitP99Ms, ...more
   }
   rows.push(["Disk free", bytes(freeBytes)]);
   rows.push(["Version", version ?? "–"]);
-  return rows;
+  return rows.map(([name, value]) =>
+    html`
+      <div key=${name}>
+        <dt>${name}</dt>
+        <dd>${value}</dd>
+      </div>
+    `
+  );
 }
 
 /** A broker that has a manager's role, too, is a `trilog server`. */
@@ -81,24 +89,18 @@ export function isSpareCopy(id, { state, replicas, voters }) {
 function Server({ id, kind, address, state, ...more }) {
   return html`
     <article class="card server ${kind} ${state}">
-      <h3><a href=${`#/servers/${
-        encodeURIComponent(id)
-      }`}>${id}</a> <${Badge} state=${state} />${more.draining && html`
-        <span class="badge">draining</span>
-      `}</h3>
+      <h3><a href=${linkTo("servers", id)}>${id}</a> <${Badge} state=${state} />${more.draining &&
+        html`
+          <span class="badge">draining</span>
+        `}</h3>
       <p
         class="small soft">${kindName({
           kind,
           ...more,
         })} at <span class="mono">${address}</span>${more.rack ? `, rack ${more.rack}` : ""}</p>
-      <dl>${figuresOf({ kind, ...more }).map(([name, value]) =>
-        html`
-          <div key=${name}>
-            <dt>${name}</dt>
-            <dd>${value}</dd>
-          </div>
-        `
-      )}</dl>
+      <dl>
+        <${Figures} kind=${kind} ...${more} />
+      </dl>
     </article>
   `;
 }
@@ -136,7 +138,7 @@ function TopicReplicas({ topic, rows, brokers }) {
   const shown = all ? rows : rows.slice(0, FIRST_SHOWN);
   const bad = rows.filter(({ state }) => state !== "ok" && state !== "unknown").length;
   return html`<div class="topic">
-    <h3><a href=${`#/topics/${encodeURIComponent(topic)}`}>${topic}</a>
+    <h3><a href=${linkTo("topics", topic)}>${topic}</a>
       <span class="small soft"> ${whole(rows.length)} partition${rows.length === 1 ? "" : "s"}${
     bad > 0 ? `, ${bad} not ok` : ""
   }</span></h3>
@@ -192,7 +194,7 @@ class Column extends Component {
       leader === null ? "no leader" : `led by ${leader}`
     }${late.join("")}`;
     return html`
-      <a class="column" href=${`#/topics/${encodeURIComponent(topic)}/${partition}`} title=${label}
+      <a class="column" href=${linkTo("topics", topic, partition)} title=${label}
         aria-label=${label} tabindex=${first ? 0 : -1}>${brokers.map((id) =>
           html`<i class="cell ${kindOf(id)}"></i>`
         )}</a>

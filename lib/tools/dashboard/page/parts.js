@@ -147,19 +147,36 @@ export function Note({ kind, children }) {
   }>${children}</p>`;
 }
 
-/** Asks for `path` now and every `everyMs`; `null` stops that. Gives the answer and the failure. */
-export function useAnswer(path, everyMs = null) {
+/** Nothing where `text` is null. */
+export function Failure({ text }) {
+  return text !== null && html`<${Note} kind="failed">${text}<//>`;
+}
+
+/** In place of an answer that has not come: why not, or else `text`. */
+export function Waiting({ failure, text }) {
+  return html`<${Note} kind=${failure === null ? "loading" : "failed"}>${failure ?? text}<//>`;
+}
+
+/** The address of a view, such as that of `"topics", "logs", 0`. */
+export const linkTo = (...parts) => `#/${parts.map(encodeURIComponent).join("/")}`;
+
+/**
+ * Asks for `path` now and every `everyMs`; `null` stops that. Gives the last answer and the failure.
+ * `read` makes the next answer where it builds on the one before.
+ */
+export function useAnswer(path, everyMs = null, read = () => ask(path)) {
   const [state, setState] = useState({ path, answer: null, failure: null });
   const newest = useRef(path);
   newest.current = path;
   useEffect(() => {
-    if (path === null) return;
+    let answer;
     let timer = 0;
     let ended = false;
     const run = async () => {
       let next;
       try {
-        next = { path, answer: await ask(path), failure: null };
+        answer = await read(answer);
+        next = { path, answer, failure: null };
       } catch (error) {
         next = { path, failure: error.message };
       }

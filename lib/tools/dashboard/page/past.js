@@ -1,6 +1,6 @@
 // What the managers keep of the last day, as a list of whole states.
 
-import { useEffect, useState } from "./preact.js";
+import { useAnswer } from "./parts.js";
 import { ask } from "./store.js";
 
 const LOOK_MS = 10_000;
@@ -25,33 +25,20 @@ function wholeStates(moments) {
 
 /** States, oldest first, each up to the next one; and what people did. */
 export function usePast() {
-  const [past, setPast] = useState({ moments: [], acts: [], isRead: false, failure: null });
-  useEffect(() => {
-    let timer = 0;
-    let ended = false;
-    let known = { moments: [], acts: [] };
-    const look = async () => {
-      const after = known.moments.at(-1)?.timeMs ?? 0;
-      try {
-        const answer = await ask(`/dashboard/history?after=${after}`);
-        const recent = ({ timeMs }) => timeMs > Date.now() - DAY_MS;
-        known = {
-          moments: [...known.moments, ...answer.moments],
-          acts: answer.acts && [...known.acts ?? [], ...answer.acts].filter(recent),
-        };
-        if (!ended) setPast({ ...known, isRead: true, failure: null });
-      } catch (error) {
-        if (!ended) setPast({ ...known, isRead: true, failure: error.message });
-      }
-      if (!ended) timer = setTimeout(look, LOOK_MS);
-    };
-    void look();
-    return () => {
-      ended = true;
-      clearTimeout(timer);
-    };
-  }, []);
-  return { ...past, states: wholeStates(past.moments) };
+  const { answer, failure } = useAnswer("/dashboard/history", LOOK_MS, readOn);
+  const { moments, acts } = answer ?? NOTHING;
+  return { states: wholeStates(moments), acts, isRead: answer !== null, failure };
+}
+
+const NOTHING = { moments: [], acts: [] };
+
+async function readOn(known = NOTHING) {
+  const answer = await ask(`/dashboard/history?after=${known.moments.at(-1)?.timeMs ?? 0}`);
+  const recent = ({ timeMs }) => timeMs > Date.now() - DAY_MS;
+  return {
+    moments: [...known.moments, ...answer.moments],
+    acts: answer.acts && [...known.acts ?? [], ...answer.acts].filter(recent),
+  };
 }
 
 /** The state at a time; undefined where none is known. */

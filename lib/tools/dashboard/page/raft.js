@@ -1,8 +1,8 @@
 // One Raft group, live: its nodes on a ring, their logs as lanes, and what happened.
 
-import { html, useEffect, useRef, useState } from "./preact.js";
+import { html, useEffect, useState } from "./preact.js";
 import { ask, entriesOf } from "./store.js";
-import { Note, options, stamp, whole } from "./parts.js";
+import { Failure, Note, options, stamp, time, useAnswer, Waiting, whole } from "./parts.js";
 
 const LOOK_MS = 300;
 /** Looks that can be gone back to: two minutes. */
@@ -35,42 +35,21 @@ export function Raft({ rest, subjects }) {
 
 /** Asks all nodes again and again, and keeps what they said. */
 function useFrames(subject) {
-  const frames = useRef([]);
-  const [, draw] = useState(0);
-  const [failure, setFailure] = useState(null);
-  useEffect(() => {
-    let ended = false;
-    let timer = 0;
-    const seen = new Map();
-    const look = async () => {
+  const path = `/dashboard/raft?subject=${encodeURIComponent(subject)}`;
+  const { answer, failure } = useAnswer(
+    path,
+    LOOK_MS,
+    async ({ frames = [], seen = new Map() } = {}) => {
       const after = [...seen].map(([name, sequence]) => `${name}:${sequence}`).join();
-      try {
-        const query = `subject=${encodeURIComponent(subject)}&after=${encodeURIComponent(after)}`;
-        const { nodes } = await ask(`/dashboard/raft?${query}`);
-        const isFirst = frames.current.length === 0;
-        for (const { name, events = [] } of nodes) {
-          seen.set(name, events.at(-1)?.sequence ?? seen.get(name) ?? 0);
-        }
-        frames.current = [...frames.current.slice(1 - MOST_FRAMES), {
-          nodes,
-          atMs: Date.now(),
-          isFirst,
-        }];
-        if (!ended) setFailure(null);
-      } catch (error) {
-        if (!ended) setFailure(error.message);
+      const { nodes } = await ask(`${path}&after=${encodeURIComponent(after)}`);
+      for (const { name, events = [] } of nodes) {
+        seen.set(name, events.at(-1)?.sequence ?? seen.get(name) ?? 0);
       }
-      if (ended) return;
-      draw((count) => count + 1);
-      timer = setTimeout(look, LOOK_MS);
-    };
-    void look();
-    return () => {
-      ended = true;
-      clearTimeout(timer);
-    };
-  }, [subject]);
-  return { frames: frames.current, failure };
+      const frame = { nodes, atMs: Date.now(), isFirst: frames.length === 0 };
+      return { frames: [...frames.slice(1 - MOST_FRAMES), frame], seen };
+    },
+  );
+  return { frames: answer?.frames ?? [], failure };
 }
 
 function Group({ subject }) {
@@ -86,9 +65,7 @@ function Group({ subject }) {
     return () => clearInterval(timer);
   }, [isPlaying, speed]);
   if (frames.length === 0) {
-    return html`<${Note} kind=${failure ? "failed" : "loading"}>${
-      failure ?? "Asking the nodes …"
-    }<//>`;
+    return html`<${Waiting} failure=${failure} text="Asking the nodes …" />`;
   }
   const found = atMs === null ? -1 : frames.findLastIndex((frame) => frame.atMs <= atMs);
   const at = atMs === null ? frames.length - 1 : Math.max(0, found);
@@ -119,10 +96,10 @@ function Group({ subject }) {
         class="wide"><span class="hidden">Moment</span><input type="range" min="0" max=${frames
           .length - 1} value=${at}
             onInput=${(event) => show(Number(event.target.value))} /></label>
-      <span class="small soft mono">${new Date(frames[at].atMs).toLocaleTimeString("en-GB")}</span>
+      <span class="small soft mono">${time(frames[at].atMs)}</span>
     </div>
-        ${failure !== null && html`<${Note} kind="failed">${failure}<//>`}
-        <p class="legend small soft">Messages since the last look: <b class="append">entries</b>,
+    <${Failure} text=${failure} />
+    <p class="legend small soft">Messages since the last look: <b class="append">entries</b>,
       heartbeats, <b class="vote">votes</b>. Larger ends are more messages.</p>
     <div class="raft">
       <${Ring} nodes=${nodes} names=${names} isFirst=${isFirst} />

@@ -4,7 +4,7 @@ import { html } from "./preact.js";
 import { entriesOf, store } from "./store.js";
 import { Badge, Note } from "./parts.js";
 import { Reason } from "./findings.js";
-import { figuresOf, isSpareCopy, kindName } from "./overview.js";
+import { Figures, isSpareCopy, kindName } from "./overview.js";
 import { PartitionTable } from "./topics.js";
 
 const TITLES = { manager: "Manager", broker: "Broker", server: "Server" };
@@ -47,14 +47,7 @@ export function Server({ rest: [id] }) {
           </div>
         `
       )}
-      <dl class="figures">${figuresOf(server).map(([name, value]) =>
-        html`
-          <div key=${name}>
-            <dt>${name}</dt>
-            <dd>${value}</dd>
-          </div>
-        `
-      )}</dl>
+      <dl class="figures"><${Figures} ...${server} /></dl>
     </section>
     ${server.kind === "broker" && html`<section class="card"><h2>Its partitions</h2>
       ${

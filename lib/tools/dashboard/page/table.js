@@ -1,7 +1,7 @@
 // A table that is sorted by any column, and searched where it is long.
 
 import { html, useState } from "./preact.js";
-import { whole } from "./parts.js";
+import { linkTo, whole } from "./parts.js";
 
 /** Rows that are drawn before someone asks for the others; a table of 1,000 takes long to lay out. */
 const FIRST_ROWS = 200;
@@ -86,3 +86,31 @@ export function Table(
       } more</button>`}
   `;
 }
+
+/** A table in the order of its rows. `columns`: each a title, what a row shows there, and its class. */
+export function PlainTable({ columns, rows, keyOf, isTall = false, kind }) {
+  const head = ([title, , look]) =>
+    html`<th class=${look === "number" ? look : undefined}>${title}</th>`;
+  const line = (row) =>
+    html`<tr key=${keyOf(row)}>${
+      columns.map(([, cell, look]) => html`<td class=${look}>${cell(row)}</td>`)
+    }</tr>`;
+  return html`
+    <div class=${isTall ? "scroll tall" : "scroll"} tabindex="0">
+      <table class=${kind}>
+        <thead>
+          <tr>${columns.map(head)}</tr>
+        </thead>
+        <tbody>${rows.map(line)}</tbody>
+      </table>
+    </div>
+  `;
+}
+
+export const placeOf = ({ topic, partition }) => `${topic}/${partition}`;
+
+/** The first column of a plain table of partitions. */
+export const PLACE_COLUMN = [
+  "Partition",
+  (row) => html`<a href=${linkTo("topics", row.topic, row.partition)}>${placeOf(row)}</a>`,
+];

@@ -2,7 +2,7 @@
 
 import { html, useState } from "./preact.js";
 import { entriesOf } from "./store.js";
-import { whole } from "./parts.js";
+import { linkTo, whole } from "./parts.js";
 
 /** Bars that are drawn until someone asks for the others. */
 const FIRST_BARS = 12;
@@ -45,7 +45,7 @@ export function Bars({ topics }) {
 function Bar({ id, partitions, weak, stopped }) {
   const parts = [["stopped", stopped], ["weak", weak], ["writable", partitions - weak - stopped]];
   const state = stopped > 0 ? "stopped" : weak > 0 ? "weak" : "writable";
-  return html`<li><a href=${`#/topics/${encodeURIComponent(id)}`}>${id}</a>
+  return html`<li><a href=${linkTo("topics", id)}>${id}</a>
     <span class="small ${state}">${words({ partitions, weak, stopped })}</span>
     <svg class="bar" viewBox=${`0 0 ${partitions} 1`} preserveAspectRatio="none" aria-hidden="true">${
     parts.map(([kind, count], at) => {

@@ -2,13 +2,10 @@
 
 import { html } from "./preact.js";
 import { entriesOf } from "./store.js";
-import { Badge, bytes, Note, span, useAnswer, whole } from "./parts.js";
+import { Badge, bytes, linkTo, Note, span, useAnswer, whole } from "./parts.js";
 import { ClientCommand } from "./findings.js";
 import { Messages, Search } from "./messages.js";
-import { Table } from "./table.js";
-
-const topicLink = (topic, partition) =>
-  `#/topics/${encodeURIComponent(topic)}${partition === undefined ? "" : `/${partition}`}`;
+import { placeOf, Table } from "./table.js";
 
 export function Topics({ rest: [topic, partition] }) {
   const partitions = entriesOf("partition");
@@ -41,7 +38,7 @@ const TOPIC_COLUMNS = [
   {
     title: "Topic",
     value: ({ topic }) => topic,
-    cell: (topic) => html`<a href=${topicLink(topic)}>${topic}</a>`,
+    cell: (topic) => html`<a href=${linkTo("topics", topic)}>${topic}</a>`,
   },
   { title: "Partitions", value: ({ rows }) => rows.length, cell: whole, number: true },
   {
@@ -132,13 +129,13 @@ export function PartitionTable({ rows, chosen, columns = [], withTopic = false }
     title: "Partition",
     value: name,
     cell: (shown, { topic, partition }) =>
-      html`<a href=${topicLink(topic, partition)} aria-current=${
+      html`<a href=${linkTo("topics", topic, partition)} aria-current=${
         partition === chosen ? "true" : undefined
       }>${shown}</a>`,
   };
   return html`
     <${Table} name="partitions" columns=${[first, ...columns, ...PARTITION_COLUMNS]}
-      rows=${rows} keyOf=${({ topic, partition }) => `${topic}/${partition}`}
+      rows=${rows} keyOf=${placeOf}
       isChosen=${({ partition }) => partition === chosen} isUrgent=${({ state }) =>
         state !== "ok"} />
   `;
@@ -156,7 +153,7 @@ const READER_COLUMNS = [
   {
     title: "Group",
     value: ({ id }) => id,
-    cell: (id) => html`<a href=${`#/groups/${encodeURIComponent(id)}`}>${id}</a>`,
+    cell: (id) => html`<a href=${linkTo("groups", id)}>${id}</a>`,
   },
   { title: "Members", value: ({ members }) => members, cell: whole, number: true },
   { title: "Messages behind", value: ({ read }) => read.messages, cell: whole, number: true },
