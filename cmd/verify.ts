@@ -29,6 +29,12 @@ export const command = defineCommand({
       placeholder: "FILE",
       help: "check that the topics have what this file says was acknowledged",
     },
+    timeout: {
+      type: "duration",
+      default: "30s",
+      help:
+        "with --receipts: a cluster or a partition that does not answer for this long ends the command",
+    },
     ...queueFlags,
   },
   run: verify,

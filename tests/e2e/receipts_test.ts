@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, processes } from "./harness.ts";
+import { processes } from "./harness.ts";
 import { asText, numberedLines, QueueCluster } from "./queue_cluster.ts";
 
 processes.test("receipts prove after a kill of all brokers that nothing acknowledged was lost", async (harness) => {
@@ -10,12 +10,10 @@ processes.test("receipts prove after a kill of all brokers that nothing acknowle
   const lines = asText(numberedLines(0, 5_000));
   await cluster.done(["produce", "t", "--receipts", file], lines);
   await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
+  const impatient = await cluster.run(["verify", "--receipts", file, "--timeout", "300ms"]);
+  assertEquals([impatient.code, impatient.stdout], [3, ""]);
   for (const broker of cluster.brokers) cluster.restart(broker);
-  await cluster.ready();
-  const verified = await eventually("the partitions to have leaders", async () => {
-    const finished = await cluster.run(["verify", "--receipts", file]);
-    return finished.code === 3 ? null : finished;
-  });
+  const verified = await cluster.run(["verify", "--receipts", file]);
   assertEquals([verified.code, verified.stdout], [0, "0 of 5,000 lost, 0 changed\n"]);
 
   const [first, second, ...rest] = Deno.readTextFileSync(file).trimEnd().split("\n")

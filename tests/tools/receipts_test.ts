@@ -1,5 +1,19 @@
 /** Receipts against topics in memory: what counts as lost, changed and dropped. */
 
+import { sleep } from "../../lib/base/clock.ts";
+import type { Packable } from "../../lib/base/msgpack.ts";
+import { Prng } from "../../lib/base/prng.ts";
+import { BatchBuilder } from "../../lib/queue/batch/batch_writer.ts";
+import { Client } from "../../lib/queue/client/client.ts";
+import {
+  fetchMethod,
+  listOffsetsMethod,
+  metadataUpdateMethod,
+} from "../../lib/queue/protocol/mod.ts";
+import { topicsOf } from "../../lib/tools/receipts/topics.ts";
+import { topicOf } from "../queue/client/topic_metadata.ts";
+import { rejectsWith } from "../refusals.ts";
+import { VirtualClock } from "../virtual_time.ts";
 import { assertEquals, assertThrows } from "@std/assert";
 import { utf8 } from "../../lib/base/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
@@ -51,4 +65,44 @@ Deno.test("receipts: another file is refused", () => {
   for (const line of ["hello", '{"topic":"t"}', "[1]"]) {
     assertThrows(() => new Receipts().add(line), TrilogError, "line 1 is none");
   }
+});
+
+Deno.test("receipts: a partition without a leader is waited for as long as --timeout says", async () => {
+  const verdictWithin = (patienceMs: number) => {
+    const clock = new VirtualClock();
+    const brokers = [{ id: "b1", replicaId: "r1", address: "b1:1", rack: "", alive: true }];
+    const metadata = { clusterId: "c", version: 1, topics: [topicOf("t")], brokers, managers: [] };
+    const batch = new BatchBuilder();
+    batch.add(null, utf8("a"), 0);
+    const answers: Readonly<Record<string, Packable>> = {
+      [listOffsetsMethod.name]: listOffsetsMethod.answer.encode({ offset: 1 }),
+      [fetchMethod.name]: fetchMethod.answer.encode({
+        batches: [batch.finish()],
+        startOffset: 0,
+        endOffset: 1,
+      }),
+    };
+    // It loses its leader again after the first answer.
+    const ledMs = { [listOffsetsMethod.name]: 40_000, [fetchMethod.name]: 80_000 };
+    const call = async (_: string, method: string) => {
+      await sleep(clock, 1);
+      if (method === metadataUpdateMethod.name) {
+        return metadataUpdateMethod.answer.encode({ metadata });
+      }
+      if (clock.nowMs > ledMs[method]) return answers[method];
+      throw new TrilogError("not_leader", "Cannot answer: there is no leader");
+    };
+    const client = Client.unconnected({
+      bootstrap: ["m1:1"],
+      caller: { call },
+      clock,
+      random: new Prng(1),
+    });
+    const receipts = new Receipts();
+    receipts.add(receipt(0, "a"));
+    return clock.settle(receipts.check(topicsOf(client, patienceMs))).finally(() => client.close());
+  };
+  const { acknowledged, named } = await verdictWithin(45_000);
+  assertEquals([acknowledged, named], [1, []]);
+  await rejectsWith("unavailable", () => verdictWithin(35_000));
 });

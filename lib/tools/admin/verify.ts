@@ -14,6 +14,7 @@ import { topicsOf } from "../receipts/topics.ts";
 
 interface VerifyFlags extends QueueFlags {
   readonly receipts: string | undefined;
+  readonly timeout: number;
 }
 
 export async function verify(
@@ -44,7 +45,11 @@ async function verifyReceipts(
   terminal: Terminal,
 ): Promise<number> {
   const receipts = await readReceipts(flags.receipts!);
-  const { named, ...count } = await withClient(flags, (client) => receipts.check(topicsOf(client)));
+  const { named, ...count } = await withClient(
+    flags,
+    (client) => receipts.check(topicsOf(client, flags.timeout)),
+    { connectMs: flags.timeout, terminal: json ? null : terminal },
+  );
   if (json) await terminal.print(JSON.stringify({ ...count, named }));
   else {
     await printLines(terminal, named);

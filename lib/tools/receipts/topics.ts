@@ -7,8 +7,6 @@ import { PartitionReads } from "../../queue/client/partition_reads.ts";
 import { compactedMethod, isUntilDone, lostOffsetsMethod } from "../../queue/protocol/mod.ts";
 import { managerAsker, optionsByTopic } from "../operations/managers_client.ts";
 
-const BOUNDS = { deadlineMs: 10_000 };
-
 type Stored = Pick<BatchRecord, "offset" | "key" | "value">;
 
 export interface Topics {
@@ -23,36 +21,43 @@ export interface Topics {
   dropped(topic: string, partition: number): Promise<(offset: number) => boolean>;
 }
 
-export function topicsOf(client: Client): Topics {
+/** `patienceMs`: how long each request waits for a partition's leader, or for the managers. */
+export function topicsOf(client: Client, patienceMs: number): Topics {
+  const bounds = { deadlineMs: patienceMs };
   return {
     async *read(topic, partition, from, last) {
-      const end = await client.offset(topic, partition, "latest").catch(whereGone(0));
-      const reader = client.reader(topic, partition, { from, onBehind: "earliest" });
+      const reads = new PartitionReads(client, { topic, partition }, () => bounds);
+      const end = await reads.offset("latest").catch(whereGone(0));
+      const reader = client.reader(topic, partition, { from, onBehind: "earliest", patienceMs });
       while (reader.offset <= last) {
-        if (reader.offset >= end && !await holds(client, topic, partition, reader.offset)) return;
+        if (reader.offset >= end && !await holds(reads, reader.offset)) return;
         yield (await reader.next()).records;
       }
     },
     dropped: (topic, partition) =>
-      droppedIn(client, topic, partition).catch(whereGone(() => false)),
+      droppedIn(client, topic, partition, bounds).catch(whereGone(() => false)),
   };
 }
 
 /** Whether an offset is given out: behind an open transaction its message has to be waited for. */
-function holds(client: Client, topic: string, partition: number, offset: number): Promise<boolean> {
-  return new PartitionReads(client, { topic, partition }, () => BOUNDS).fetch(offset + 1, 1).then(
-    () => true,
-  ).catch(upon(["offset_out_of_range"], false)).catch(whereGone(false));
+function holds(reads: PartitionReads, offset: number): Promise<boolean> {
+  return reads.fetch(offset + 1, 1).then(() => true)
+    .catch(upon(["offset_out_of_range"], false)).catch(whereGone(false));
 }
 
-async function droppedIn(client: Client, topic: string, partition: number) {
+async function droppedIn(
+  client: Client,
+  topic: string,
+  partition: number,
+  bounds: { readonly deadlineMs: number },
+) {
   const [start, { settings }, options, { ranges }, { last }] = await Promise.all([
-    client.offset(topic, partition, "earliest"),
+    new PartitionReads(client, { topic, partition }, () => bounds).offset("earliest"),
     client.topic(topic),
-    optionsByTopic(managerAsker(client.managers, BOUNDS.deadlineMs)),
-    client.partitionRequest(topic, partition, lostOffsetsMethod, {}, BOUNDS)
+    optionsByTopic(managerAsker(client.managers, bounds.deadlineMs)),
+    client.partitionRequest(topic, partition, lostOffsetsMethod, {}, bounds)
       .catch(whereUnknown({ ranges: [] })),
-    client.partitionRequest(topic, partition, compactedMethod, {}, BOUNDS)
+    client.partitionRequest(topic, partition, compactedMethod, {}, bounds)
       .catch(whereUnknown({ last: null })),
   ]);
   // Without such a rule a first offset that has moved on proves nothing: a recovery may have done it.
