@@ -16,19 +16,18 @@ import { replaced, temporaryDirectory } from "../../surroundings.ts";
 const files = (directory: string) => [...Deno.readDirSync(directory)].map(({ name }) => name);
 const end: Part = { kind: "end", topics: 0, messages: 0 };
 
-function write(path: string, overwrite: boolean, parts: number): void {
+const topic = {
+  kind: "topic",
+  topic: "t",
+  partitions: 1,
+  retentionBytes: 0,
+  retentionMs: 0,
+  options: null,
+} as const;
+
+function write(path: string, overwrite: boolean, ...parts: Part[]): void {
   const writer = new BackupWriter(path, overwrite);
-  for (let part = 1; part < parts; part += 1) {
-    writer.add({
-      kind: "topic",
-      topic: "t",
-      partitions: 1,
-      retentionBytes: 0,
-      retentionMs: 0,
-      options: null,
-    });
-  }
-  writer.add(end);
+  for (const part of parts) writer.add(part);
   writer.finish();
 }
 
@@ -39,26 +38,18 @@ Deno.test("a backup that was ended leaves no file behind", () => {
   writer.add(end);
   writer.abandon();
   assertEquals(files(directory), []);
-  write(path, false, 1);
+  write(path, false, end);
   assertEquals(files(directory), ["a.backup"]);
 });
 
 Deno.test("a backup says which level a cluster needs, and older builds read what is not new", () => {
   const directory = temporaryDirectory();
   const path = join(directory, "a.backup");
-  const topic = { kind: "topic", topic: "t", partitions: 1, retentionBytes: 0, retentionMs: 0 };
+
   const group = { kind: "work_group", group: "g", settings: USUAL_SETTINGS };
   const options = [{ name: "segment.bytes", value: "1" }];
-  for (
-    const [level, part] of [[1, { ...topic, options: null }], [2, { ...topic, options }], [
-      2,
-      group,
-    ]]
-  ) {
-    const writer = new BackupWriter(path, true);
-    writer.add(part as Part);
-    writer.add(end);
-    writer.finish();
+  for (const [level, part] of [[1, topic], [2, { ...topic, options }], [2, group]]) {
+    write(path, true, part as Part, end);
     assertEquals(levelOfBackup(path), level);
     assertEquals([...readBackup(path)], [part, end]);
     const [length] = new Uint32Array(Deno.readFileSync(path).slice(12, 16).buffer);
@@ -69,11 +60,11 @@ Deno.test("a backup says which level a cluster needs, and older builds read what
 Deno.test("a backup replaces a file only with --overwrite", () => {
   const directory = temporaryDirectory();
   const path = join(directory, "a.backup");
-  write(path, false, 1);
-  const code = () => assertThrows(() => write(path, false, 2), TrilogError).code;
+  write(path, false, end);
+  const code = () => assertThrows(() => write(path, false, topic, end), TrilogError).code;
   assertEquals(code(), "file_exists");
   assertEquals([...readBackup(path)], [end]);
-  write(path, true, 2);
+  write(path, true, topic, end);
   assertEquals([...readBackup(path)].length, 2);
   assertEquals(files(directory), ["a.backup"]);
 });
@@ -99,7 +90,7 @@ Deno.test("a backup that takes longer than the time to the next one is not repla
   first.add(end);
   first.finish();
   assertEquals([...readBackup(path)], [end]);
-  write(path, true, 2);
+  write(path, true, topic, end);
   assertEquals(files(directory), ["a.backup"]);
 });
 
@@ -136,7 +127,7 @@ Deno.test("a backup goes to no file that another user has put under its temporar
   Deno.writeTextFileSync(foreign, "", { mode: 0o666 });
   for (const put of [Deno.linkSync, Deno.symlinkSync]) {
     put(foreign, `${path}.tmp`);
-    write(path, true, 1);
+    write(path, true, end);
     assertEquals(Deno.lstatSync(path).mode! & 0o7777, 0o600);
     assertEquals(Deno.readTextFileSync(foreign), "");
   }
@@ -146,30 +137,20 @@ Deno.test("attack 12: a restore reads nothing into topics that the file itself d
   const directory = temporaryDirectory();
   const refusal = (...parts: Part[]) => {
     const path = join(directory, "crafted.backup");
-    const writer = new BackupWriter(path, true);
-    for (const part of parts) writer.add(part);
-    writer.finish();
+    write(path, true, ...parts);
     return assertThrows(() => checkWhole(path), TrilogError).message.replace(path, "FILE");
   };
   const place = { topic: "orders", partition: 0 };
-  const topic = {
-    kind: "topic",
-    topic: "t",
-    partitions: 1,
-    retentionBytes: 0,
-    retentionMs: 0,
-    options: null,
-  };
   assertEquals(
     refusal({ kind: "partition", ...place, startOffset: 0, endOffset: 9_000_000 }, end),
     "Cannot read backup FILE: it has no topic for orders/0",
   );
   assertEquals(
-    refusal(topic as Part, { kind: "position", group: "g", topic: "t", partition: 1, offset: 5 }),
+    refusal(topic, { kind: "position", group: "g", topic: "t", partition: 1, offset: 5 }),
     "Cannot read backup FILE: it has no topic for t/1",
   );
   assertEquals(
-    refusal(topic as Part, topic as Part),
+    refusal(topic, topic),
     "Cannot read backup FILE: t is in it twice",
   );
   const named = [["constructor", 5], [5], "text", ["__proto__"]];

@@ -1,5 +1,6 @@
 /** The stream of a page: a snapshot, then changes, and what a page that connects again gets. */
 
+import { VirtualClock } from "../../virtual_time.ts";
 import { assert, assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
@@ -10,9 +11,6 @@ import {
   metricsMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { Feed } from "../../../lib/tools/dashboard/feed.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
 import { cluster, partition } from "../../queue/manager/status_fixture.ts";
 
 /** A cluster that gets a message with each look at it. */
@@ -33,61 +31,76 @@ function busyClient(): Client {
   return Client.unconnected({ bootstrap: ["m1:9001"], caller: { call } });
 }
 
+/** The feed of a manager of such a cluster, on virtual time. */
+class Manager {
+  readonly clock = new VirtualClock(10_000);
+  private readonly client = busyClient();
+  private readonly feed = new Feed({
+    client: this.client,
+    clock: this.clock,
+    logger: silentLogger,
+    name: "m1",
+    operations: false,
+  });
+
+  /** A page: each `next` gives the kinds and numbers of the events that it has got since. */
+  open(lastId: number | null = null) {
+    const page = this.feed.watch(lastId, new AbortController().signal);
+    return {
+      next: async () => {
+        const { value } = await this.clock.settle(page.next());
+        return [...(value ?? "").matchAll(/^event: (\w+)\nid: (\d+)$/gm)].map(([, kind, id]) => ({
+          kind,
+          id: Number(id),
+        }));
+      },
+      [Symbol.dispose]: () => void page.return(),
+    };
+  }
+
+  [Symbol.dispose](): void {
+    this.client.close();
+  }
+}
+
 Deno.test("a page that connects again gets the changes that it missed, or another snapshot", async () => {
-  const scheduler = new Scheduler();
-  const clock = new SimClock(new SimProcess(scheduler, "m1"));
-  const client = busyClient();
-  const feed = new Feed({ client, clock, logger: silentLogger, name: "m1", operations: false });
+  using manager = new Manager();
+  const { clock } = manager;
   /** The kinds and numbers of the first events that a page gets. */
   const watch = async (lastId: number | null) => {
-    const { signal } = new AbortController();
-    const page = feed.watch(lastId, signal);
-    let text: string | null = null;
-    const next = page.next().then(({ value }) => text = value ?? "");
-    await scheduler.runUntil(scheduler.nowMs + 10_000, () => text !== null);
-    await next;
-    void page.return();
-    return [...text!.matchAll(/^event: (\w+)\nid: (\d+)$/gm)].map(([, kind, id]) => ({
-      kind,
-      id: Number(id),
-    }));
+    using page = manager.open(lastId);
+    return await page.next();
   };
   const [{ kind, id }] = await watch(null);
   assertEquals(kind, "snapshot");
-  await scheduler.runUntil(scheduler.nowMs + 3_000);
+  await clock.run(3_000);
   const missed = await watch(id);
   assertEquals(missed.map(({ kind }) => kind), missed.map(() => "changes"));
   assertEquals(missed.map(({ id }) => id), missed.map((_, at) => id + 1 + at));
   // Too long ago, and of another process.
-  await scheduler.runUntil(scheduler.nowMs + 50_000);
+  await clock.run(50_000);
   assertEquals((await watch(id)).map(({ kind }) => kind), ["snapshot"]);
   assertEquals((await watch(7)).map(({ kind }) => kind), ["snapshot"]);
-  client.close();
 });
 
 Deno.test("news that take long to put together come less often", async () => {
-  const scheduler = new Scheduler();
-  const clock = new SimClock(new SimProcess(scheduler, "m1"));
+  using manager = new Manager();
+  const { clock } = manager;
   // Each event takes its time from the wall clock: that costs 100 ms here.
   const { monotonicMs, wallMs } = clock;
   let busyMs = 0;
   clock.wallMs = () => wallMs.call(clock) + (busyMs += 100);
   clock.monotonicMs = () => monotonicMs.call(clock) + busyMs;
-  const client = busyClient();
-  const feed = new Feed({ client, clock, logger: silentLogger, name: "m1", operations: false });
-  const page = feed.watch(null, new AbortController().signal);
-  const first = page.next();
-  await scheduler.runUntil(scheduler.nowMs + 30_000);
-  await first;
+  using page = manager.open();
+  await page.next();
+  await clock.runTo(30_000);
   const share = busyMs / (30_000 + busyMs);
   assert(busyMs > 0 && share < 0.15, `${Math.round(100 * share)} % of the time`);
-  void page.return();
-  client.close();
 });
 
 Deno.test("a manager that was stopped for a while soon has news again", async () => {
-  const scheduler = new Scheduler();
-  const clock = new SimClock(new SimProcess(scheduler, "m1"));
+  using manager = new Manager();
+  const { clock } = manager;
   const { monotonicMs, wallMs } = clock;
   let stoppedMs = 0;
   let looks = 0;
@@ -98,35 +111,20 @@ Deno.test("a manager that was stopped for a while soon has news again", async ()
     return wallMs.call(clock) + stoppedMs;
   };
   clock.monotonicMs = () => monotonicMs.call(clock) + stoppedMs;
-  const client = busyClient();
-  const feed = new Feed({ client, clock, logger: silentLogger, name: "m1", operations: false });
-  const page = feed.watch(null, new AbortController().signal);
-  const first = page.next();
-  await scheduler.runUntil(scheduler.nowMs + 30_000);
-  await first;
+  using page = manager.open();
+  await page.next();
+  await clock.runTo(30_000);
   assert(looks > 20, `${looks} looks`);
-  void page.return();
-  client.close();
 });
 
 Deno.test("a page that reads slowly misses no change", async () => {
-  const scheduler = new Scheduler();
-  const clock = new SimClock(new SimProcess(scheduler, "m1"));
-  const client = busyClient();
-  const feed = new Feed({ client, clock, logger: silentLogger, name: "m1", operations: false });
-  const page = feed.watch(null, new AbortController().signal);
-  const next = async () => {
-    let text: string | null = null;
-    const read = page.next().then(({ value }) => text = value ?? "");
-    await scheduler.runUntil(scheduler.nowMs + 10_000, () => text !== null);
-    await read;
-    return [...text!.matchAll(/^id: (\d+)$/gm)].map(([, id]) => Number(id));
-  };
+  using manager = new Manager();
+  const { clock } = manager;
+  using page = manager.open();
+  const next = async () => (await page.next()).map(({ id }) => id);
   const [first] = await next();
-  await scheduler.runUntil(scheduler.nowMs + 3_000);
+  await clock.run(3_000);
   const missed = await next();
   assert(missed.length > 1, "several changes came while the page did not read");
   assertEquals(missed, missed.map((_, at) => first + 1 + at));
-  void page.return();
-  client.close();
 });

@@ -3,7 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import type { MetricFamily } from "../../../lib/base/metrics.ts";
 import { GroupLags } from "../../../lib/tools/dashboard/group_lags.ts";
-import type { GroupLag } from "../../../lib/tools/explain/evidence.ts";
+import { evidenceOf, type GroupLag } from "../../../lib/tools/explain/evidence.ts";
 import { explainLags, lagsIn, ofLivingGroups } from "../../../lib/tools/explain/lagging.ts";
 import { cluster } from "../../queue/manager/status_fixture.ts";
 
@@ -44,10 +44,8 @@ Deno.test("only a group with members that is long behind and does not catch up i
   const lag = (more: Partial<GroupLag>): GroupLag => {
     return { ...behind, messages: 9, waitedMs: 240_000, trend: "grows", ...more };
   };
-  const found = (more: Partial<GroupLag>) => {
-    const none = { contacts: new Map(), progress: new Map(), stuck: new Map() };
-    return explainLags({ status: cluster(), stale: false, ageMs: 0, ...none, lags: [lag(more)] });
-  };
+  const found = (more: Partial<GroupLag>) =>
+    explainLags(evidenceOf(cluster(), { lags: [lag(more)] }));
   const [{ text, command }] = found({});
   assertEquals(text, "Group billing is 4m 0s behind in orders, and falls further behind");
   assertStringIncludes(command!, "trilog group describe billing --bootstrap ");

@@ -1,5 +1,6 @@
 /** What the dashboard sees of servers that come and go. */
 
+import { VirtualClock } from "../../virtual_time.ts";
 import { assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
@@ -10,14 +11,10 @@ import {
   metricsMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { Observer } from "../../../lib/tools/dashboard/observer.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
 import { broker, cluster } from "../../queue/manager/status_fixture.ts";
 
 Deno.test("a server that was removed leaves neither a warning nor counts behind", async () => {
-  const scheduler = new Scheduler();
-  const clock = new SimClock(new SimProcess(scheduler, "m1"));
+  const clock = new VirtualClock();
   let names = ["b1", "b2", "b3", "b4"];
   const samples = [{ suffix: "", labels: [], value: 1 }];
   const full = { name: "trilog_disk_free_bytes", type: "gauge", help: "", samples } as const;
@@ -38,7 +35,7 @@ Deno.test("a server that was removed leaves neither a warning nor counts behind"
     for (let turn = 0; turn < 50; turn += 1) {
       observer.look();
       clock.after(100, () => {});
-      await scheduler.runUntil(scheduler.nowMs + 100);
+      await clock.run(100);
     }
     const { evidence, figures } = observer.news()!;
     return [evidence.contacts.has("b4"), figures.has("b4")];

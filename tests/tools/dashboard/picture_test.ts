@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import type { JsonFields } from "../../../lib/queue/http/message.ts";
 import { pictureOf, type Seen } from "../../../lib/tools/dashboard/picture.ts";
-import type { Contact } from "../../../lib/tools/explain/evidence.ts";
+import { type Contact, evidenceOf } from "../../../lib/tools/explain/evidence.ts";
 import { broker, cluster, manager, partition } from "../../queue/manager/status_fixture.ts";
 
 const contact = (failure: string | null): Contact => ({ failure, ageMs: 200, freeBytes: null });
@@ -16,9 +16,9 @@ function seen(stale: boolean): Seen {
     ["b1", contact(null)],
     ["b2", contact("Connection refused")],
   ]);
-  const nothing = { progress: new Map(), stuck: new Map() };
+
   return {
-    evidence: { status: cluster({ managers }), stale, ageMs: 0, contacts, ...nothing },
+    evidence: evidenceOf(cluster({ managers }), { stale, contacts }),
     atMs: 1e12,
     groups: [],
     work: [{ group: "mail", workers: 2, partitions: 3, topics: ["jobs"] }],

@@ -1,5 +1,6 @@
 /** What is kept of a cluster, and what pages and commands make of it. */
 
+import { VirtualClock } from "../../virtual_time.ts";
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
@@ -17,9 +18,6 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { Recorder } from "../../../lib/tools/dashboard/recorder.ts";
 import type { Moment } from "../../../lib/tools/explain/past.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
 import { clusterOf } from "../../queue/metadata/fixture.ts";
 import { broker, cluster, partition } from "../../queue/manager/status_fixture.ts";
 
@@ -31,8 +29,7 @@ const info: MetricFamily = {
 };
 
 Deno.test("a quiet minute is short, and an event comes at once with what has changed", async () => {
-  const scheduler = new Scheduler();
-  const clock = new SimClock(new SimProcess(scheduler, "m1"));
+  const clock = new VirtualClock();
   let status = cluster();
   const answers: Readonly<Record<string, Packable>> = {
     [listGroupsMethod.name]: listGroupsMethod.answer.encode({ groups: [] }),
@@ -61,17 +58,17 @@ Deno.test("a quiet minute is short, and an event comes at once with what has cha
     status: () => Promise.resolve(status),
     keep: (_, seen) => Promise.resolve(kept.push(JSON.parse(seen))),
   });
-  const pass = (ms: number) => scheduler.runUntil(scheduler.nowMs + ms);
-  await pass(3_000);
+
+  await clock.run(3_000);
   status = cluster({ partitions: [partition({ endOffset: 1_510 + 600 })] });
-  await pass(62_000);
+  await clock.run(62_000);
   const [first, minute] = kept;
   assertEquals(first.servers?.m1, ["alive", 1, 0]);
   assertEquals(first.directories?.b2, "/data/b");
   assertEquals(minute, { behind: {}, rate: 10 });
   gone.add("b3:9101");
   status = cluster({ brokers: [broker("b1"), broker("b2"), broker("b3", { alive: false })] });
-  await pass(4_000);
+  await clock.run(4_000);
   const event = kept.at(-1)!;
   assertEquals(event.topics, { logs: [1, 1, 0] });
   assertEquals([event.directories, kept.length], [undefined, 3]);

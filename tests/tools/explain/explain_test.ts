@@ -4,7 +4,12 @@ import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/a
 import type { ClusterStatus } from "../../../lib/queue/protocol/mod.ts";
 import { explainCluster } from "../../../lib/tools/explain/cluster.ts";
 import { startBroker } from "../../../lib/tools/explain/commands.ts";
-import type { Contact, Evidence, Finding } from "../../../lib/tools/explain/evidence.ts";
+import {
+  type Contact,
+  type Evidence,
+  evidenceOf,
+  type Finding,
+} from "../../../lib/tools/explain/evidence.ts";
 import type { AskServer } from "../../../lib/tools/explain/reading.ts";
 import { readStuck } from "../../../lib/tools/explain/stuck.ts";
 import { healthOfTopics } from "../../../lib/tools/explain/topic_health.ts";
@@ -18,9 +23,7 @@ const managers = [leader, manager("m2"), manager("m3")];
 const BOOTSTRAP = "--bootstrap m1:9001,m2:9001,m3:9001";
 
 function evidence(more: Partial<ClusterStatus> = {}, rest: Partial<Evidence> = {}): Evidence {
-  const status = cluster({ managers, ...more });
-  const none = { contacts: new Map(), progress: new Map(), stuck: new Map() };
-  return { status, stale: false, ageMs: 40, ...none, ...rest };
+  return evidenceOf(cluster({ managers, ...more }), { ageMs: 40, ...rest });
 }
 
 const texts = (findings: readonly Finding[]) => findings.map(({ level, text }) => [level, text]);

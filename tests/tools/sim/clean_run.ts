@@ -11,3 +11,25 @@ export async function cleanRun(
   assertEquals({ seed, outcome, detail }, { seed, outcome: "ok", detail: "" });
   return result;
 }
+
+/** The faults and operations of several such runs together. */
+export async function cleanRuns(seeds: readonly number[], options: SimOverrides["options"] = {}) {
+  const sums = {
+    faultsFired: {} as Record<string, number>,
+    operations: {} as Record<string, number>,
+  };
+  for (const seed of seeds) {
+    const result = await cleanRun(seed, options);
+    for (const part of ["faultsFired", "operations"] as const) {
+      for (const [name, count] of Object.entries(result[part])) {
+        sums[part][name] = (sums[part][name] ?? 0) + count;
+      }
+    }
+  }
+  return sums;
+}
+
+/** So many seeds, counting up. */
+export function seedsFrom(first: number, count: number): number[] {
+  return Array.from({ length: count }, (_, at) => first + at);
+}

@@ -2,23 +2,19 @@
 
 import { assertEquals } from "@std/assert";
 import { DEPLOYMENT_FAULT_KINDS } from "../../../lib/tools/sim/deployment/options.ts";
-import { cleanRun } from "./clean_run.ts";
+import { cleanRun, cleanRuns, seedsFrom } from "./clean_run.ts";
 
 const CLUSTER_SEEDS = 30;
 
 Deno.test(`${CLUSTER_SEEDS} seeds of the whole cluster lose nothing and go on after healing`, async () => {
-  const fired = new Set<string>();
-  const sums: Record<string, number> = {};
-  for (let seed = 101; seed <= 100 + CLUSTER_SEEDS; seed += 1) {
-    const { faultsFired, operations } = await cleanRun(seed, { system: "cluster" });
-    Object.keys(faultsFired).forEach((fault) => fired.add(fault));
-    for (const [name, count] of Object.entries(operations)) sums[name] = (sums[name] ?? 0) + count;
-  }
-  const silent = [...DEPLOYMENT_FAULT_KINDS, "loss", "cut"].filter((kind) => !fired.has(kind));
+  const { faultsFired, operations } = await cleanRuns(seedsFrom(101, CLUSTER_SEEDS), {
+    system: "cluster",
+  });
+  const silent = [...DEPLOYMENT_FAULT_KINDS, "loss", "cut"].filter((kind) => !faultsFired[kind]);
   assertEquals(silent, [], "every kind of fault must really have happened");
   // Few jobs die, and only in the seeds whose work group has few retries.
   const least = (name: string) => ["usedUp", "letters"].includes(name) ? 20 : 20 * CLUSTER_SEEDS;
-  const rare = Object.entries(sums).filter(([name, count]) => count < least(name));
+  const rare = Object.entries(operations).filter(([name, count]) => count < least(name));
   assertEquals(rare, [], "every kind of operation must really have happened");
 });
 

@@ -1,12 +1,10 @@
 /** Seeds of whole deployments for the fast tests; `cluster_slow_test.ts` runs many. */
 
 import { assert } from "@std/assert";
-import { cleanRun } from "./clean_run.ts";
+import { cleanRun, cleanRuns } from "./clean_run.ts";
 
 Deno.test("two seeds of the whole cluster keep every invariant and lose nothing", async () => {
-  for (const seed of [9, 39]) {
-    await cleanRun(seed, { system: "cluster" });
-  }
+  await cleanRuns([9, 39], { system: "cluster" });
 });
 
 Deno.test("messages of Kafka's clients and of HTTP are where their acknowledgements say", async () => {

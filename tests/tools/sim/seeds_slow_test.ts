@@ -4,29 +4,20 @@ import { assert, assertEquals } from "@std/assert";
 import { FAULT_KINDS, SYSTEMS } from "../../../lib/tools/sim/options.ts";
 import { DENSE_FROM } from "../../../lib/tools/sim/seed_options.ts";
 import { type SimResult, simulate } from "../../../lib/tools/sim/simulate.ts";
-import { cleanRun } from "./clean_run.ts";
+import { cleanRuns, seedsFrom } from "./clean_run.ts";
 
 const SEEDS = 200;
 
 /** Half of them are dense: some kinds of faults happen in those only. */
 function seeds(count: number): number[] {
-  const half = Array.from({ length: count / 2 }, (_, at) => at + 1);
-  return half.flatMap((seed) => [seed, DENSE_FROM + seed]);
+  return seedsFrom(1, count / 2).flatMap((seed) => [seed, DENSE_FROM + seed]);
 }
 
 Deno.test(`${SEEDS} seeds keep every invariant, lose nothing and go on after healing`, async () => {
-  const fired = new Set<string>();
-  let acknowledged = 0;
-  let reads = 0;
-  for (const seed of seeds(SEEDS)) {
-    const { faultsFired, operations } = await cleanRun(seed);
-    Object.keys(faultsFired).forEach((fault) => fired.add(fault));
-    acknowledged += operations.acknowledged;
-    reads += operations.reads;
-  }
+  const { faultsFired, operations: { acknowledged, reads } } = await cleanRuns(seeds(SEEDS));
   // Only the store's reads have a setting to be restarted with; only brokers quarantine a replica.
   const kinds = FAULT_KINDS.filter((kind) => kind !== "reads" && kind !== "quarantine");
-  const silent = [...kinds, "loss", "replay", "cut"].filter((kind) => !fired.has(kind));
+  const silent = [...kinds, "loss", "replay", "cut"].filter((kind) => !faultsFired[kind]);
   assertEquals(silent, [], "every kind of fault must really have happened");
   assert(acknowledged > 50 * SEEDS, `only ${acknowledged} operations were acknowledged`);
   assert(reads > 20 * SEEDS, `only ${reads} reads were answered`);
@@ -39,18 +30,10 @@ const OTHERS = [["kv", "reads"], ["queue", "quarantine"]] as const;
 
 for (const [system, fault] of OTHERS) {
   Deno.test(`${OTHER_SEEDS} seeds of ${system} keep every invariant and go on after healing`, async () => {
-    const sums: Record<string, number> = {};
-    let fired = 0;
-    for (const seed of seeds(OTHER_SEEDS)) {
-      const { operations, faultsFired } = await cleanRun(seed, { system });
-      fired += faultsFired[fault] ?? 0;
-      for (const [name, count] of Object.entries(operations)) {
-        sums[name] = (sums[name] ?? 0) + count;
-      }
-    }
-    const rare = Object.entries(sums).filter(([, count]) => count < OTHER_SEEDS);
+    const { operations, faultsFired } = await cleanRuns(seeds(OTHER_SEEDS), { system });
+    const rare = Object.entries(operations).filter(([, count]) => count < OTHER_SEEDS);
     assertEquals(rare, [], "every kind of operation must really have happened");
-    assert(fired > 0, `no fault of the kind ${fault} happened`);
+    assert(faultsFired[fault] > 0, `no fault of the kind ${fault} happened`);
   });
 }
 
