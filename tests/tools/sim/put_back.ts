@@ -23,7 +23,8 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
   "snapshot-counts-by-index-only": { system: "atm" },
   "any-frame-keeps-a-group-quiescent": { system: "queue" },
   "fence-ignored": { system: "queue" },
-  "fetch-without-a-barrier": { system: "queue", faults: ["clog", "transfer"] },
+  // Only after a reset is a successor elected while the deposed leader still answers.
+  "fetch-without-a-barrier": { system: "queue", faults: ["reset"] },
   "lease-not-waited-for": { system: "kv" },
   "lease-without-end": { system: "kv", faults: ["reset", "pause"] },
   "commit-by-counting-old-term": { system: "atm" },
