@@ -4,6 +4,12 @@
  */
 
 import type { Clock, Timer } from "../lib/base/clock.ts";
+import { Prng } from "../lib/base/prng.ts";
+import type { Sockets } from "../lib/consensus/net/socket.ts";
+import { SimClock } from "../lib/tools/sim/clock.ts";
+import { Links } from "../lib/tools/sim/links.ts";
+import { SimProcess } from "../lib/tools/sim/process.ts";
+import { SimStreams } from "../lib/tools/sim/streams.ts";
 import { Scheduler } from "../lib/tools/sim/scheduler.ts";
 
 /** The verbs of time, for worlds whose simulated processes have clocks of their own. */
@@ -83,5 +89,36 @@ export class VirtualClock extends VirtualTime implements Clock {
     // What the test began outside of an event comes to its first timer.
     for (let turn = 0; turn < MICROTASK_TURNS; turn += 1) await undefined;
     return await super.runTo(atMs, done);
+  }
+}
+
+/** A test that still waits then waits for something that never comes, and deno says so. */
+const LONGEST_FLOW_MS = 300_000;
+
+/**
+ * Clock and sockets of one simulated process, whose time passes by itself until the test ends. A
+ * test awaits as it would on the machine's clock, but nothing of the machine: that never comes.
+ */
+export class FlowingTime implements Disposable {
+  readonly clock: Clock;
+  readonly sockets: Sockets;
+  private ports = 9_000;
+  private isOver = false;
+
+  constructor() {
+    const scheduler = new Scheduler(MICROTASK_TURNS);
+    const process = new SimProcess(scheduler, "127.0.0.1");
+    this.clock = new SimClock(process, { rate: 1, wallOffsetMs: 0, turnMs: 0.01 });
+    this.sockets = new SimStreams(new Links(new Prng(1)), new Prng(2)).socketsOf(process);
+    // Not before the test first waits: without any event, time would run out at once.
+    setTimeout(() => void scheduler.runUntil(LONGEST_FLOW_MS, () => this.isOver));
+  }
+
+  newAddress(): string {
+    return `127.0.0.1:${++this.ports}`;
+  }
+
+  [Symbol.dispose](): void {
+    this.isOver = true;
   }
 }

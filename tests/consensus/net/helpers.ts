@@ -207,11 +207,12 @@ export class TestNode implements PeerHandler {
 
 /** A well-behaved client. */
 export function newClient(
-  options: { policy?: HandshakePolicy; clock?: Clock } = {},
+  options: { policy?: HandshakePolicy; clock?: Clock; sockets?: Sockets } = {},
 ): RpcClient & Disposable {
   const client = new RpcClient({
     policy: options.policy ?? clientPolicy("tester"),
     clock: options.clock ?? systemClock,
+    sockets: options.sockets,
     random: new Prng(1),
     counters: newCounters(),
   });

@@ -1,10 +1,8 @@
 /** Producing, fetching and offsets through real brokers. */
 
 import { assert, assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import {
   claimMethod,
@@ -19,7 +17,6 @@ import {
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import type { Fetching } from "../../../lib/queue/broker/fetching.ts";
 import { heldMemory } from "../../memory.ts";
-import { eventually } from "../../real_time.ts";
 import { codeOf, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 
@@ -40,7 +37,7 @@ Deno.test("what is produced to the leader is fetched with its offsets, on all re
   assertEquals(batches.map((batch) => readBatchHeader(batch).leaderEpoch), [term, term]);
   assertEquals([startOffset, endOffset], [0, 5]);
   assertEquals(await cluster.messages("b2", 1), ["1:m1", "2:m0", "3:m1", "4:m2"]);
-  await eventually(
+  await cluster.until(
     "followers apply it",
     () => ["b1", "b3"].every((name) => cluster.partition(name)!.machine.endOffset === 5),
   );
@@ -49,7 +46,7 @@ Deno.test("what is produced to the leader is fetched with its offsets, on all re
 Deno.test("requests to the wrong broker, epoch or group are refused, with the leader's address", async () => {
   await using cluster = await TestBrokers.start(3);
   await cluster.host("b1", "b2", "b3");
-  await eventually(
+  await cluster.until(
     "b3 knows the leader",
     () => cluster.partition("b3")!.replica.leaderAddress() ?? null,
   );
@@ -99,7 +96,7 @@ Deno.test("the leader alone can acknowledge, before anything is durable or has a
   assertEquals(await ask(batchOf(50)), { baseOffset: null, timeMs: 0, duplicate: false });
   assertEquals(await cluster.messages("b1"), []);
   disk.full = false;
-  await eventually("it is there", () => cluster.partition("b1")!.machine.endOffset === 50);
+  await cluster.until("it is there", () => cluster.partition("b1")!.machine.endOffset === 50);
   assertEquals(await codeOf(ask(sentBy(7, 0))), "invalid_argument");
 });
 
@@ -112,7 +109,7 @@ Deno.test("a leader deletes the offsets of groups that the managers deleted", as
   await claim("made-again", 8);
   await claim("kept", 4);
   cluster.managers.deletedGroups.set("gone", 7).set("made-again", 7);
-  await eventually("the offsets are gone", () => {
+  await cluster.until("the offsets are gone", () => {
     const left = [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
     return left.length === 2;
   });
@@ -182,9 +179,9 @@ Deno.test("offsets outside the partition are refused, and the end is an empty an
 Deno.test("a fetch at the end waits for a message, for enough of them, or until its time", async () => {
   await using cluster = await TestBrokers.start(1);
   await cluster.host("b1");
-  const startMs = systemClock.monotonicMs();
+  const startMs = cluster.clock.monotonicMs();
   assertEquals((await cluster.fetch("b1", 0, { maxWaitMs: 60 })).batches, []);
-  assert(systemClock.monotonicMs() - startMs >= 55);
+  assert(cluster.clock.monotonicMs() - startMs >= 55);
   const size = batchOf(1).length;
   const one = cluster.fetch("b1", 0, { maxWaitMs: LONG_MS });
   const three = cluster.fetch("b1", 0, { maxWaitMs: LONG_MS, minBytes: 3 * size });
@@ -193,11 +190,11 @@ Deno.test("a fetch at the end waits for a message, for enough of them, or until 
   await cluster.produce("b1", batchOf(1));
   assertEquals((await one).endOffset, 1);
   await cluster.produce("b1", batchOf(1));
-  await sleep(systemClock, 20);
+  await cluster.run(20);
   assertEquals(threeAnswered, false);
   await cluster.produce("b1", batchOf(1));
   assertEquals((await three).batches.length, 3);
-  assert(systemClock.monotonicMs() - startMs < LONG_MS);
+  assert(cluster.clock.monotonicMs() - startMs < LONG_MS);
 });
 
 Deno.test("attack: fetches that wait for more than there is fill the memory of a broker", async () => {
@@ -210,8 +207,8 @@ Deno.test("attack: fetches that wait for more than there is fill the memory of a
   const more = { maxBytes: 2 ** 30, minBytes: 2 ** 30, maxWaitMs: 60_000 };
   const waiting = Array.from({ length: 250 }, () => codeOf(cluster.fetch("b1", 0, more)));
   const { fetching } = cluster.get("b1").broker as unknown as { fetching: Fetching };
-  await eventually("all wait", () => fetching.waiting === waiting.length);
-  await eventually("they hold little", () => heldMemory().buffersBytes < 500 * 1024 * 1024);
+  await cluster.until("all wait", () => fetching.waiting === waiting.length);
+  await cluster.until("they hold little", () => heldMemory().buffersBytes < 500 * 1024 * 1024);
   const { batches } = await cluster.fetch("b1", 0, { ...more, maxWaitMs: 50 });
   assertEquals(batches.length, 3, "all that there is, when the time is over");
 });
@@ -221,18 +218,18 @@ Deno.test("a waiting fetch fails at once when the leader changes", async () => {
   await cluster.host("b1", "b2", "b3");
   const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: LONG_MS }));
   const { broker } = cluster.get("b1");
-  await eventually("it waits", () => broker["fetching"].waiting === 1);
-  const startMs = systemClock.monotonicMs();
+  await cluster.until("it waits", () => broker["fetching"].waiting === 1);
+  const startMs = cluster.clock.monotonicMs();
   const { replica } = cluster.partition("b1")!;
   const { term } = replica.raft;
   // A transfer that takes too long is given up.
-  await eventually("another term", () => {
+  await cluster.until("another term", () => {
     if (replica.raft.term > term) return true;
     replica.transferLeadership(cluster.id("b2"));
     return null;
   });
   assertEquals(await waiting, "not_leader");
-  assert(systemClock.monotonicMs() - startMs < LONG_MS / 2);
+  assert(cluster.clock.monotonicMs() - startMs < LONG_MS / 2);
 });
 
 Deno.test("a waiting fetch fails at once when its partition is deleted", async () => {
@@ -240,12 +237,12 @@ Deno.test("a waiting fetch fails at once when its partition is deleted", async (
   await cluster.host("b1");
   const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: LONG_MS }));
   const { broker } = cluster.get("b1");
-  await eventually("it waits", () => broker["fetching"].waiting === 1);
-  const startMs = systemClock.monotonicMs();
+  await cluster.until("it waits", () => broker["fetching"].waiting === 1);
+  const startMs = cluster.clock.monotonicMs();
   cluster.managers.wanted.clear();
   cluster.managers.bury("g", cluster.id("b1"));
   assertEquals(await waiting, "unknown_group");
-  assert(systemClock.monotonicMs() - startMs < LONG_MS / 2);
+  assert(cluster.clock.monotonicMs() - startMs < LONG_MS / 2);
 });
 
 Deno.test("a reader of a broker that is stopping is to ask another one", async () => {
@@ -285,7 +282,7 @@ Deno.test("attack 9: invented groups, generations and HTTP consumers do not fill
     await cluster.call("b1", dequeueMethod, { ...TARGET, consumer, requestId: "r", turn: 0 });
   }
   const { machine } = cluster.partition("b1")!;
-  await eventually("the inventions are gone", () => {
+  await cluster.until("the inventions are gone", () => {
     const left = [...machine.positionsLeft?.groups.generations() ?? []].length +
       [...machine.positionsLeft?.consumers.ids() ?? []].length;
     return left === 2;
@@ -305,7 +302,7 @@ Deno.test("attack: a client asks dozens of times at once for the metrics of all 
     turns.push(turn);
     return families(...present);
   };
-  const next = () => systemClock.nextTurn(() => (turn += 1, turns.length < 50 && next()));
+  const next = () => cluster.clock.nextTurn(() => (turn += 1, turns.length < 50 && next()));
   next();
   const ask = () => cluster.call("b1", metricsMethod, { asker: "test" });
   await Promise.all(Array.from({ length: 50 }, ask));

@@ -1,7 +1,15 @@
-/** Real brokers in one process, on real sockets and directories, under managers that obey a test. */
+/**
+ * Real brokers on real directories, under managers that obey a test. Time and network are the
+ * simulator's: a leader changes only where a test gives it a reason, however busy the machine is.
+ */
 
 import { join } from "@std/path";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
+import { type Clock, sleep } from "../../../lib/base/clock.ts";
+import { Prng } from "../../../lib/base/prng.ts";
+import { systemClock } from "../../../lib/base/system_clock.ts";
+import type { Sockets } from "../../../lib/consensus/net/socket.ts";
+import { identityFrom } from "../../../lib/tools/sim/deployment/machine.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { displayText } from "../../../lib/base/bytes.ts";
 import { Broker } from "../../../lib/queue/broker/broker.ts";
@@ -33,15 +41,34 @@ import { homeOf } from "../../../lib/queue/client/homes.ts";
 import { encodeForEntry } from "../../../lib/queue/metadata/moved_groups.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
-import type { Disk, DiskFile } from "../../../lib/consensus/storage/disk.ts";
+import type { DiskFile } from "../../../lib/consensus/storage/disk.ts";
 import { LOOPBACK, newClient, TestNode } from "../../consensus/net/helpers.ts";
-import { eventually, PATIENCE_MS, serverOptions } from "../../real_time.ts";
+import { type Attempt, eventually, PATIENCE_MS } from "../../e2e/waiting.ts";
+import { serverOptions } from "../../real_time.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
+import { FlowingTime } from "../../virtual_time.ts";
 
 export const CLUSTER = "00000000000000c1";
 
 /** For a call that is made again where it gets no answer. */
 export const ATTEMPT_MS = 2_000;
+
+const SYNC_MS = 0.5;
+
+/** Clock and network of all brokers. */
+interface Surroundings extends Disposable {
+  readonly clock: Clock;
+  readonly sockets?: Sockets;
+  /** To listen on. */
+  newAddress(): string;
+}
+
+/** For other projects' clients, floods, and what the runtime unpacks in the background. */
+export const REAL: Surroundings = {
+  clock: systemClock,
+  newAddress: () => LOOPBACK,
+  [Symbol.dispose]() {},
+};
 
 /** A real directory whose device is full when a test says so, or small. */
 export class TightDisk extends DenoDisk {
@@ -52,6 +79,15 @@ export class TightDisk extends DenoDisk {
   fullFor = "";
   /** How often they did. */
   foundFull = 0;
+
+  /** Syncs in the background take the time of `clock`, and nothing else: no power fails here. */
+  constructor(root: string, private readonly clock: Clock) {
+    super(root);
+  }
+
+  override syncDirectories(): Promise<void> {
+    return sleep(this.clock, SYNC_MS);
+  }
 
   /** Bytes of all files. */
   usedBytes(path = ""): number {
@@ -81,6 +117,7 @@ export class TightDisk extends DenoDisk {
       }
       writeAt(position, bytes);
     };
+    file.sync = () => sleep(this.clock, SYNC_MS);
     const syncNow = file.syncNow.bind(file);
     file.syncNow = () => {
       if (this.syncsFail) throw new TrilogError("disk_failed", `Cannot sync ${path}: a bad sector`);
@@ -94,7 +131,7 @@ type Wanted = Pick<AssignedReplica, "replicas" | "founders"> & Partial<AssignedR
 
 /** Answers registrations and heartbeats as a test asks; decides nothing by itself. */
 export class ObedientManagers {
-  readonly node = new TestNode({ replicaId: "m1", clusterId: CLUSTER, startCounter: 2 ** 20 });
+  readonly node: TestNode;
   readonly registered = new Map<string, RegisterBrokerRequest>();
   readonly heartbeats = new Map<string, HeartbeatBrokerRequest>();
   /** By group id. */
@@ -113,7 +150,9 @@ export class ObedientManagers {
   /** Consumer groups that were deleted, and below which generation. */
   readonly deletedGroups = new Map<string, number>();
 
-  constructor() {
+  constructor(surroundings: Surroundings) {
+    const identity = { replicaId: "m1", clusterId: CLUSTER, startCounter: 2 ** 20 };
+    this.node = new TestNode({ ...identity, ...surroundings, listen: surroundings.newAddress() });
     this.serve(registerBrokerMethod, (request) => {
       const old = [...this.registered.values()].find(({ id, replicaId }) =>
         id === request.id && replicaId !== request.replicaId
@@ -272,26 +311,51 @@ interface Running {
 }
 
 export class TestBrokers {
-  readonly managers = new ObedientManagers();
-  readonly rpc = newClient({ policy: clientPolicy("test") });
+  readonly managers: ObedientManagers;
+  readonly clock: Clock;
+  readonly rpc: ReturnType<typeof newClient>;
+  private readonly identities = new Prng(1);
   private readonly root = temporaryDirectory();
   private readonly running = new Map<string, Running>();
   /** None by default: a journal puts back what tests take away from segments. */
   journalBytes = 0;
 
-  private constructor(private readonly segmentBytes: number) {}
+  private constructor(
+    private readonly segmentBytes: number,
+    readonly surroundings: Surroundings,
+  ) {
+    this.clock = surroundings.clock;
+    this.managers = new ObedientManagers(surroundings);
+    this.rpc = newClient({ ...surroundings, policy: clientPolicy("test") });
+  }
 
   /** Brokers `b1` to `b<count>`. */
-  static async start(count: number, segmentBytes = 1024 * 1024): Promise<TestBrokers> {
-    const cluster = new TestBrokers(segmentBytes);
+  static async start(
+    count: number,
+    segmentBytes = 1024 * 1024,
+    surroundings: Surroundings = new FlowingTime(),
+  ): Promise<TestBrokers> {
+    const cluster = new TestBrokers(segmentBytes, surroundings);
     for (let number = 1; number <= count; number += 1) cluster.start(`b${number}`);
-    await eventually("all register", () => cluster.managers.heartbeats.size >= count);
+    await cluster.until("all register", () => cluster.managers.heartbeats.size >= count);
     return cluster;
   }
 
-  start(name: string, listen = LOOPBACK, capacityBytes = Infinity): Running {
-    const disk = new TightDisk(this.directory(name));
+  /** As `eventually`, on the brokers' time. */
+  until<T>(what: string, attempt: Attempt<T>): Promise<T> {
+    const time = { nowMs: () => this.clock.monotonicMs(), sleep: (ms: number) => this.run(ms) };
+    return eventually(what, attempt, PATIENCE_MS, time);
+  }
+
+  /** Lets time pass. */
+  run(forMs: number): Promise<void> {
+    return sleep(this.clock, forMs);
+  }
+
+  start(name: string, listen = this.surroundings.newAddress(), capacityBytes = Infinity): Running {
+    const disk = new TightDisk(this.directory(name), this.clock);
     disk.capacityBytes = capacityBytes;
+    const { sockets } = this.surroundings;
     const running: { -readonly [Field in keyof Running]: Running[Field] } = {
       broker: undefined!,
       disk,
@@ -299,10 +363,12 @@ export class TestBrokers {
     };
     running.broker = Broker.start({
       ...serverOptions(name),
+      clock: this.clock,
+      ...(sockets && { sockets }),
+      newIdentity: () => identityFrom(this.identities),
       listen,
       token: "",
-      disk: disk as Disk,
-
+      disk,
       onFatal: (error) => {
         running.fatal = error;
       },
@@ -362,7 +428,7 @@ export class TestBrokers {
   }
 
   async led(by: string, groupId = "g"): Promise<void> {
-    await eventually(`${by} leads ${groupId}`, () => {
+    await this.until(`${by} leads ${groupId}`, () => {
       const leaders = this.leaders(groupId);
       return leaders.length === 1 && leaders[0] === by ? true : null;
     });
@@ -397,7 +463,7 @@ export class TestBrokers {
 
   /** Produces to the present leader until it is acknowledged; a batch with a producer is never doubled. */
   async deliver(batch: Uint8Array, groupId = "g"): Promise<number> {
-    return await eventually("a batch is delivered", async () => {
+    return await this.until("a batch is delivered", async () => {
       const [leader] = this.leaders(groupId);
       if (leader === undefined) return null;
       return (await this.produce(leader, batch, groupId, ATTEMPT_MS)).baseOffset!;
@@ -433,6 +499,7 @@ export class TestBrokers {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    using _ = this.surroundings;
     for (const { broker } of this.running.values()) await broker.process.stop();
     this.rpc.close();
     await this.managers.node.mux.close(100);

@@ -8,7 +8,6 @@ import type { ServedPartition } from "../../../lib/queue/broker/served_partition
 import { survey } from "../../../lib/queue/broker/succession.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { compactionOf } from "../../../lib/queue/protocol/mod.ts";
-import { eventually } from "../../real_time.ts";
 import { Applier, batchOf } from "../partition/support.ts";
 import { TestBrokers } from "./cluster.ts";
 
@@ -29,7 +28,7 @@ Deno.test("a superseded value leaves every disk after the longest lag, though no
   cluster.managers.level = 2;
   const replicas = cluster.ids(...NAMES);
   cluster.managers.want("g", { replicas, founders: replicas, compaction });
-  await eventually("all replicas to end their segments by age", () => {
+  await cluster.until("all replicas to end their segments by age", () => {
     const spanOf = (name: string) => cluster.partition(name)?.replica.store.rollAfterMs;
     return NAMES.every((name) => spanOf(name) === 1_000);
   });
@@ -40,9 +39,9 @@ Deno.test("a superseded value leaves every disk after the longest lag, though no
   }
   for (const name of NAMES) {
     const has = (text: string) => isOnDisk(cluster.directory(name), text);
-    await eventually(`${name} to drop it`, () => has("no more") && !has("a secret"));
+    await cluster.until(`${name} to drop it`, () => has("no more") && !has("a secret"));
   }
-  const left = await eventually("a leader", () => cluster.messages(cluster.leaders()[0]));
+  const left = await cluster.until("a leader", () => cluster.messages(cluster.leaders()[0]));
   assertEquals(left, ["1:no more"]);
 });
 

@@ -1,7 +1,6 @@
 /** Brokers whose disks have no room left: retention makes some, starts and peers need none. */
 
 import { assert, assertEquals } from "@std/assert";
-import { eventually } from "../../real_time.ts";
 import { codeOf, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 
@@ -28,7 +27,7 @@ async function withSmallDisks(
 
 /** Produces until a broker refuses for want of room. */
 async function fill(cluster: TestBrokers): Promise<void> {
-  await eventually("the disks are full", async () => {
+  await cluster.until("the disks are full", async () => {
     const [leader] = cluster.leaders();
     if (leader === undefined) return null;
     return await codeOf(cluster.produce(leader, batchOf(500), "g", 500)) === "disk_full";
@@ -39,12 +38,15 @@ async function assertResumes(cluster: TestBrokers): Promise<void> {
   const before = await cluster.deliver(sentBy(9, 0, 5));
   await cluster.deliver(sentBy(9, 5, 5));
   // The lead returns to a broker that has room again, and retention may drop more meanwhile.
-  const { startOffset, endOffset, first, kept } = await eventually("one look at all", async () => {
-    const [leader] = cluster.leaders();
-    const answer = await cluster.fetch(leader, before);
-    const first = await codeOf(cluster.fetch(leader, 0));
-    return { ...answer, first, kept: await cluster.messages(leader, answer.startOffset) };
-  });
+  const { startOffset, endOffset, first, kept } = await cluster.until(
+    "one look at all",
+    async () => {
+      const [leader] = cluster.leaders();
+      const answer = await cluster.fetch(leader, before);
+      const first = await codeOf(cluster.fetch(leader, 0));
+      return { ...answer, first, kept: await cluster.messages(leader, answer.startOffset) };
+    },
+  );
   assert(startOffset > 0 && startOffset < before, `${startOffset} to ${endOffset}`);
   assertEquals(first, "offset_out_of_range");
   assertEquals(kept.length, endOffset - startOffset, "every message within the limit is there");
@@ -91,11 +93,11 @@ Deno.test("a broker starts on a disk without a free byte, and lets restarted pee
     await cluster.kill("b2");
     await cluster.kill("b3");
     cluster.start("b2", undefined, used);
-    await eventually(
+    await cluster.until(
       "b2 leads or follows",
       () => cluster.partition("b2")?.replica.status().leader ?? null,
     );
-    const answer = await eventually("what is there is served", async () => {
+    const answer = await cluster.until("what is there is served", async () => {
       const leads = (name: string) => cluster.partition(name)?.replica.isLeader;
       const leader = ["b1", "b2"].find(leads);
       return leader === undefined
@@ -108,7 +110,7 @@ Deno.test("a broker starts on a disk without a free byte, and lets restarted pee
     assertEquals(Math.floor(seen / 2 ** 20), 2, "b1 has let the second start of b2 in");
     assert(directory.hasUnstored, "and has no room to note it");
     cluster.get("b1").disk.capacityBytes = Infinity;
-    await eventually("it is noted when there is room", () => !directory.hasUnstored);
+    await cluster.until("it is noted when there is room", () => !directory.hasUnstored);
   });
 });
 
@@ -117,12 +119,12 @@ Deno.test("a topic is removed from a full disk though another one waits to be ma
     await fill(cluster);
     const replicas = cluster.ids(...NAMES);
     cluster.managers.want("a", { replicas, founders: replicas });
-    await eventually(
+    await cluster.until(
       "it cannot be made",
       () => cluster.get("b1").disk.usedBytes() > CAPACITY_BYTES - 40_000,
     );
     for (const id of replicas) cluster.managers.bury("g", id);
-    await eventually(
+    await cluster.until(
       "the room is free, and the other topic is served",
       () => cluster.leaders("a").length === 1 && NAMES.every((name) => !cluster.hosted(name)),
     );

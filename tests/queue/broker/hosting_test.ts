@@ -3,30 +3,27 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { copySync, existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import { readNotes, writeNotes } from "../../../lib/queue/broker/hosting_notes.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
 import { groupDirectory, NOTES_FILE } from "../../../lib/consensus/storage/layout.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { eventually } from "../../real_time.ts";
 import { ATTEMPT_MS, CLUSTER, codeOf, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 
 /** Waits until the leader's report names exactly these brokers as the settled voters. */
 async function settled(cluster: TestBrokers, ...names: string[]): Promise<void> {
   const wanted = cluster.ids(...names).sort().join();
-  await eventually(
+  await cluster.until(
     `${names} are the voters`,
     () => [...cluster.managers.report("g")?.voters ?? []].sort().join() === wanted,
   );
 }
 
 async function level(cluster: TestBrokers, endOffset: number, ...names: string[]): Promise<void> {
-  await eventually(
+  await cluster.until(
     `${names} have everything`,
     () => names.every((name) => cluster.partition(name)?.machine.endOffset === endOffset),
   );
@@ -62,7 +59,7 @@ Deno.test("a killed leader's partition goes on, and moves back when it has caugh
   assertEquals(await cluster.deliver(sentBy(7, 2)), 2);
   cluster.start("b1");
   await cluster.led("b1");
-  assertEquals(await eventually("all", () => cluster.messages("b1")), ["0:m0", "1:m0", "2:m0"]);
+  assertEquals(await cluster.until("all", () => cluster.messages("b1")), ["0:m0", "1:m0", "2:m0"]);
 });
 
 Deno.test("all brokers killed and started without managers elect, and have everything", async () => {
@@ -75,7 +72,7 @@ Deno.test("all brokers killed and started without managers elect, and have every
   cluster.managers.silent = true;
   names.forEach((name, at) => cluster.start(name, listen[at]));
   assertEquals(await cluster.deliver(sentBy(7, 9)), 9);
-  const kept = await eventually("a leader", () => cluster.messages(cluster.leaders()[0]));
+  const kept = await cluster.until("a leader", () => cluster.messages(cluster.leaders()[0]));
   assertEquals(kept.length, 10);
 });
 
@@ -92,7 +89,7 @@ Deno.test("a moved partition is removed from its old broker only with a tombston
   assertEquals(cluster.hosted("b1")?.notes.state, "open");
   const directory = join(cluster.directory("b1"), cluster.hosted("b1")!.directory);
   managers.bury("g", cluster.id("b1"));
-  await eventually("b1 removes it", () => cluster.hosted("b1") === undefined);
+  await cluster.until("b1 removes it", () => cluster.hosted("b1") === undefined);
   assertEquals(existsSync(directory), false);
 });
 
@@ -112,7 +109,7 @@ Deno.test("while the partitions of a topic are deleted one by one, none of them 
   };
   managers.wanted.clear();
   for (const group of groups) managers.bury(group, replicas[0]);
-  await eventually("all are deleted", () => served.length === groups.length);
+  await cluster.until("all are deleted", () => served.length === groups.length);
   assertEquals(served, [0, 0, 0]);
 });
 
@@ -123,11 +120,11 @@ Deno.test("a tombstone of an earlier epoch, or older than the replica, removes n
   managers.want("g", { replicas, founders: replicas, epoch: 2 });
   await cluster.led("b1");
   const kept = async () => {
-    await eventually(
+    await cluster.until(
       "the tombstone is known",
       () => managers.heartbeats.get(cluster.id("b1"))!.assignmentVersion === managers.version,
     );
-    await sleep(systemClock, 50);
+    await cluster.run(50);
     assertEquals(cluster.hosted("b1")?.notes.state, "open");
     await cluster.led("b1");
     assertEquals(await codeOf(cluster.fetch("b1", 0, { epoch: 2 })), "no refusal");
@@ -157,7 +154,7 @@ Deno.test("a wiped broker returns as another one and takes its own place as a le
   await cluster.kill("b3");
   cluster.wipe("b3");
   cluster.start("b3");
-  await eventually("it registers again", () => cluster.managers.superseded.includes(old));
+  await cluster.until("it registers again", () => cluster.managers.superseded.includes(old));
   assert(cluster.id("b3") !== old);
   cluster.managers.want("g", { founders, replicas: cluster.ids("b1", "b2", "b3") });
   await settled(cluster, "b1", "b2", "b3");
@@ -170,7 +167,7 @@ Deno.test("a broker whose name another one has taken ends", async () => {
   await using cluster = await TestBrokers.start(1);
   cluster.managers.superseded.push(cluster.id("b1"));
   const running = cluster.get("b1");
-  const fatal = await eventually("it ends", () => running.fatal);
+  const fatal = await cluster.until("it ends", () => running.fatal);
   assertEquals((fatal as TrilogError).code, "superseded");
   running.fatal = null;
 });
@@ -184,10 +181,10 @@ Deno.test("a removed broker that meets another one before a manager learns the s
   cluster.managers.superseded.push(removed);
   cluster.managers.version += 1;
   const { directory } = cluster.get("b1").broker.process;
-  await eventually("b1 hears of it", () => directory.peerRecord(removed).superseded);
+  await cluster.until("b1 hears of it", () => directory.peerRecord(removed).superseded);
   cluster.managers.silent = true;
   const running = cluster.start("b2", address);
-  const fatal = await eventually("it ends", () => running.fatal);
+  const fatal = await cluster.until("it ends", () => running.fatal);
   assertStringIncludes((fatal as TrilogError).message, "it was removed from the cluster");
   running.fatal = null;
 });
@@ -203,16 +200,16 @@ Deno.test("retention drops whole segments everywhere, and a new replica gets all
   await cluster.led("b1");
   for (let batch = 0; batch < 100; batch += 1) await cluster.deliver(sentBy(7, batch * 50, 50));
   const bounds = () => cluster.partition("b1")!.machine;
-  await eventually("old messages go", () => bounds().startOffset > 2_000);
+  await cluster.until("old messages go", () => bounds().startOffset > 2_000);
   assertEquals(await codeOf(cluster.fetch("b1", 0)), "offset_out_of_range");
   // Retention may go on between the look at the bounds and the fetch.
-  await eventually("the first message that is kept is read", async () => {
+  await cluster.until("the first message that is kept is read", async () => {
     const { startOffset } = bounds();
     const [first] = await cluster.messages("b1", startOffset).catch(() => [""]);
     return first.startsWith(`${startOffset}:`);
   });
   for (const name of ["b1", "b2", "b3"]) {
-    await eventually(
+    await cluster.until(
       `${name} drops them`,
       () => cluster.partition(name)!.replica.store.bytes() < 16_384 + 4 * 4_096,
     );
@@ -234,7 +231,7 @@ Deno.test("a full disk refuses messages, goes on serving them, and resumes by it
   disk.full = true;
   // The first one may have been taken before the disk was found full: then it waits for room.
   void cluster.produce("b1", sentBy(7, 0, 50)).catch(() => {});
-  await eventually(
+  await cluster.until(
     "it refuses",
     async () =>
       await codeOf(cluster.produce("b1", sentBy(8, 0, 50), "g", ATTEMPT_MS)) === "disk_full",
@@ -242,7 +239,7 @@ Deno.test("a full disk refuses messages, goes on serving them, and resumes by it
   assertEquals((await cluster.messages("b1")).length, 50);
   disk.full = false;
   for (const producer of [7, 8]) {
-    await eventually("it takes messages", () => cluster.produce("b1", sentBy(producer, 0, 50)));
+    await cluster.until("it takes messages", () => cluster.produce("b1", sentBy(producer, 0, 50)));
   }
   assertEquals((await cluster.messages("b1")).length, 150);
 });
@@ -254,17 +251,17 @@ Deno.test("where every disk is full the leader stays and serves; where one is, a
   const disks = ["b1", "b2", "b3"].map((name) => cluster.get(name).disk);
   for (const disk of disks) disk.full = true;
   void cluster.produce("b1", sentBy(7, 50, 50)).catch(() => {});
-  await eventually(
+  await cluster.until(
     "it refuses",
     async () => await codeOf(cluster.produce("b1", sentBy(8, 0, 50), "g", 300)) === "disk_full",
   );
   // Three times as long as a stalled disk is borne with elsewhere.
-  await sleep(systemClock, 1_800);
+  await cluster.run(1_800);
   assertEquals(cluster.leaders(), ["b1"]);
   assertEquals((await cluster.messages("b1")).length, 50);
   disks[1].full = false;
   disks[2].full = false;
-  const leader = await eventually("another leads", () => {
+  const leader = await cluster.until("another leads", () => {
     const [name] = cluster.leaders();
     return name !== undefined && name !== "b1" ? name : null;
   });
@@ -312,7 +309,7 @@ Deno.test("a leader that meets rot while it serves repairs it and goes on leadin
   const { batches } = await cluster.fetch("b1", 0);
   assert(batches.length > 0 && batches.length < 20, "those before the damage");
   assertEquals(cluster.hosted("b1")!.notes.state, "open");
-  const messages = await eventually("it is repaired", () => cluster.messages("b1"));
+  const messages = await cluster.until("it is repaired", () => cluster.messages("b1"));
   assertEquals(messages.length, 1_000);
   assertEquals(cluster.partition("b1")!.replica.status().term, term);
   assertEquals(cluster.leaders(), ["b1"]);
@@ -365,8 +362,8 @@ Deno.test("a replica without its log or its notes is fenced, never begun again b
   }
   cluster.start("b1");
   assertEquals(cluster.hosted("b1")?.notes.state, "quarantined");
-  await eventually("it registers", () => cluster.managers.heartbeats.size > 0);
-  await sleep(systemClock, 300);
+  await cluster.until("it registers", () => cluster.managers.heartbeats.size > 0);
+  await cluster.run(300);
   assertEquals(cluster.partition("b1"), null);
   assertEquals(readNotes(disk, directory)?.state, "quarantined");
 });
@@ -384,8 +381,8 @@ Deno.test("a founder without its group's directory does not found again, and is 
   cluster.start("b2");
   cluster.start("b3");
   assertEquals(cluster.hosted("b2")?.notes.state, "quarantined");
-  await eventually("both register", () => cluster.managers.heartbeats.size >= 2);
-  await sleep(systemClock, 1_000);
+  await cluster.until("both register", () => cluster.managers.heartbeats.size >= 2);
+  await cluster.run(1_000);
   assertEquals(cluster.leaders(), [], "b2 must not vote for b3, whose log is short");
   const refusal = await cluster.fetch("b2", 0).then(() => "", (error) => error.message);
   assert(refusal.endsWith("its replica on b2 is quarantined"), refusal);
@@ -411,7 +408,7 @@ Deno.test("a replica that the managers have seen begin is never begun again by i
   held.close();
   cluster.managers.want("g", { replicas, founders: replicas, bootstrap: false, begun: true });
   cluster.start("b2", address);
-  await eventually("it is held as lost", () => cluster.hosted("b2") !== undefined);
+  await cluster.until("it is held as lost", () => cluster.hosted("b2") !== undefined);
   await level(cluster, 5, "b2");
   await settled(cluster, "b1", "b2", "b3");
   const { rejoinFence } = cluster.hosted("b2")!.notes;
@@ -426,11 +423,11 @@ Deno.test("a replica that began before is held as lost, and a fresh one votes ab
   const replicas = cluster.ids("b1");
   const { managers } = cluster;
   managers.want("g", { replicas, founders: replicas, bootstrap: false, begun: true });
-  const lost = await eventually("it is held", () => cluster.hosted("b1") ?? null);
+  const lost = await cluster.until("it is held", () => cluster.hosted("b1") ?? null);
   assertEquals([lost.notes.state, lost.partition], ["quarantined", null]);
   const fresh = { founders: ["another"], bootstrap: false, membershipIndex: 7, leaderTerm: 3 };
   managers.want("g2", { replicas, ...fresh });
-  const made = await eventually("it is made", () => cluster.hosted("b1", "g2") ?? null);
+  const made = await cluster.until("it is made", () => cluster.hosted("b1", "g2") ?? null);
   assertEquals([made.notes.state, made.notes.rejoinFence], ["open", { index: 7, term: 3 }]);
 });
 
@@ -448,7 +445,7 @@ Deno.test("a group's directory that was copied while it was used and put back is
   Deno.removeSync(path, { recursive: true });
   Deno.renameSync(`${path}-copy`, path);
   cluster.start("b2");
-  await eventually("its peers to report it", () => cluster.hosted("b2")?.notes.state !== "open");
+  await cluster.until("its peers to report it", () => cluster.hosted("b2")?.notes.state !== "open");
   await level(cluster, 500, "b2");
   await settled(cluster, "b1", "b2", "b3");
   assert(cluster.hosted("b2")!.notes.rejoinFence.index > 0);
@@ -459,7 +456,7 @@ Deno.test("a quarantined leader of a quiet group is rebuilt", async () => {
   await cluster.host("b1", "b2", "b3");
   await cluster.deliver(batchOf(5));
   await level(cluster, 5, "b1", "b2", "b3");
-  await eventually("it rests", () => cluster.partition("b2")?.replica.quiescent);
+  await cluster.until("it rests", () => cluster.partition("b2")?.replica.quiescent);
   const { hosting } = cluster.get("b1").broker;
   hosting.quarantine(
     cluster.hosted("b1")!,

@@ -1,5 +1,4 @@
 import { assertEquals } from "@std/assert";
-import { eventually } from "../../real_time.ts";
 import { batchOf } from "../partition/support.ts";
 import { TestBrokers } from "./cluster.ts";
 
@@ -11,16 +10,16 @@ Deno.test("a partition gets the cluster's level when it is next written to, with
     ["b1", "b2", "b3"].map((name) => cluster.partition(name)!.replica.applied.level);
   assertEquals(levels(), [1, 1, 1]);
   cluster.managers.level = 2;
-  await eventually("b1 hears of it", () => cluster.get("b1").broker.level === 2);
+  await cluster.until("b1 hears of it", () => cluster.get("b1").broker.level === 2);
   assertEquals(levels(), [1, 1, 1], "a quiet partition is left alone");
   // It waits for the homes of groups.
-  await eventually("all replicas have it", async () => {
+  await cluster.until("all replicas have it", async () => {
     await cluster.deliver(batchOf(1));
     return levels().join() === "2,2,2";
   });
   // A batch that was answered too late may be there twice, so the log says which offsets were taken.
   const last = await cluster.deliver(batchOf(1));
-  const messages = await eventually("all", () => cluster.messages(cluster.leaders()[0]));
+  const messages = await cluster.until("all", () => cluster.messages(cluster.leaders()[0]));
   const offsets = messages.map((message) => parseInt(message));
   assertEquals(offsets, Array.from({ length: last + 1 }, (_, at) => at));
   assertEquals(cluster.get("b3").broker.process.directory.level, 2);

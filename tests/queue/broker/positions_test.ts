@@ -16,7 +16,6 @@ import {
   type Method,
 } from "../../../lib/queue/protocol/mod.ts";
 import { homeOf } from "../../../lib/queue/client/homes.ts";
-import { eventually } from "../../real_time.ts";
 import { batchOf } from "../partition/support.ts";
 import { ATTEMPT_MS, codeOf, TestBrokers } from "./cluster.ts";
 
@@ -29,7 +28,7 @@ function asker(cluster: TestBrokers) {
     method: Method<Request, Answer>,
     request: Omit<Request, "groupId" | "epoch">,
   ): Promise<Answer> =>
-    eventually(method.name, () => {
+    cluster.until(method.name, () => {
       const [leader] = cluster.leaders();
       return leader === undefined
         ? null
@@ -105,15 +104,15 @@ Deno.test("groups and consumers go on where they were when homes take them over,
     }
   })();
   cluster.managers.level = 2;
-  await eventually("b1 hears of it", () => cluster.get("b1").broker.level === 2);
+  await cluster.until("b1 hears of it", () => cluster.get("b1").broker.level === 2);
   await checkAll(cluster);
-  await eventually("the partition has handed all over", () => {
+  await cluster.until("the partition has handed all over", () => {
     const machines = ["b1", "b2", "b3"].map((name) => cluster.partition(name)!.machine);
     return machines.every(({ positionsLeft }) => positionsLeft === null);
   });
   const homes = () => [...cluster.get("b1").broker.hosting.served()].filter(({ home }) => home);
   const hasSnapshot = () => homes().some(({ replica }) => replica.store.snapshots().length > 0);
-  await eventually("a home has a snapshot", () => hasSnapshot());
+  await cluster.until("a home has a snapshot", () => hasSnapshot());
   done = true;
   await busy;
   assert(committed > 9);
@@ -144,7 +143,7 @@ Deno.test("homes forget groups that were deleted, and all of a deleted topic", a
   const ask = asker(cluster);
   await fill(cluster);
   const { machine } = cluster.partition("b1")!;
-  await eventually("the homes have all", async () => {
+  await cluster.until("the homes have all", async () => {
     await cluster.produce("b1", batchOf(1));
     return machine.positionsLeft === null;
   });
@@ -157,9 +156,9 @@ Deno.test("homes forget groups that were deleted, and all of a deleted topic", a
       ...consumers,
     ]);
   const rest = [1, "b", "c", "d", "e", "kafka"].join();
-  await eventually("a and 2 are gone", () => left().sort().join() === rest);
+  await cluster.until("a and 2 are gone", () => left().sort().join() === rest);
   assertEquals((await ask(committedOffsetMethod, { group: "a", born: 0 })).offset, null);
   cluster.managers.wanted.delete("g");
   cluster.managers.version += 1;
-  await eventually("nothing is left", () => left().length === 0);
+  await cluster.until("nothing is left", () => left().length === 0);
 });

@@ -1,9 +1,6 @@
 /** Retention by age in real brokers, which takes as long as the retention time. */
 
 import { assertEquals } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
-import { eventually } from "../../real_time.ts";
 import { codeOf, TestBrokers } from "./cluster.ts";
 import { sentBy } from "../partition/support.ts";
 
@@ -16,7 +13,7 @@ Deno.test("messages go when they are too old on all replicas, though nothing is 
     managers.want("g", { founders, replicas: founders, settings });
     const knows = (id: string) =>
       managers.heartbeats.get(id)!.assignmentVersion === managers.version;
-    await eventually("all know it", () => founders.every(knows));
+    await cluster.until("all know it", () => founders.every(knows));
   };
   // While messages are written or read none may go: that can take seconds on a busy machine.
   await retain(0);
@@ -26,12 +23,12 @@ Deno.test("messages go when they are too old on all replicas, though nothing is 
   const bytes = partitions[0].replica.store.bytes();
   await retain(1_000);
   for (const { machine, replica } of partitions) {
-    await eventually("the messages are dropped", () => machine.startOffset === 500);
-    await eventually("their room is free", () => replica.store.bytes() < bytes / 4);
+    await cluster.until("the messages are dropped", () => machine.startOffset === 500);
+    await cluster.until("their room is free", () => replica.store.bytes() < bytes / 4);
   }
   assertEquals(await codeOf(cluster.fetch("b1", 0)), "offset_out_of_range");
   const { lastIndex } = cluster.partition("b1")!.replica.raft;
-  await sleep(systemClock, 1_500);
+  await cluster.run(1_500);
   assertEquals(
     cluster.partition("b1")!.replica.raft.lastIndex,
     lastIndex,

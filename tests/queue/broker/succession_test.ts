@@ -5,7 +5,6 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import type { TrilogError } from "../../../lib/base/errors.ts";
 import { lostOffsetsMethod, surveyMethod } from "../../../lib/queue/protocol/mod.ts";
-import { eventually } from "../../real_time.ts";
 import { codeOf, TestBrokers } from "./cluster.ts";
 import { sentBy } from "../partition/support.ts";
 
@@ -15,7 +14,7 @@ function recover(cluster: TestBrokers, endOffset: number, ...replicas: string[])
 }
 
 async function inEpoch(cluster: TestBrokers, name: string, epoch: number): Promise<void> {
-  await eventually(`${name} in epoch ${epoch}`, () => cluster.partition(name)?.epoch === epoch);
+  await cluster.until(`${name} in epoch ${epoch}`, () => cluster.partition(name)?.epoch === epoch);
 }
 
 function setAsides(cluster: TestBrokers, name: string): string[] {
@@ -42,7 +41,7 @@ Deno.test("a survivor's log goes on in the next epoch, its offsets above all tha
   recover(cluster, 10, ...ids);
   await inEpoch(cluster, "b1", 2);
   await cluster.led("b1");
-  await eventually("the gap", () => cluster.partition("b1")?.machine.endOffset === 10);
+  await cluster.until("the gap", () => cluster.partition("b1")?.machine.endOffset === 10);
   const { ranges } = await cluster.call("b1", lostOffsetsMethod, { groupId: "g", epoch: 2 });
   assertEquals(ranges, [{ from: 3, to: 10 }]);
   assertEquals(await codeOf(cluster.fetch("b1", 0)), "unknown_group", "the old epoch is over");
@@ -52,13 +51,13 @@ Deno.test("a survivor's log goes on in the next epoch, its offsets above all tha
   cluster.start("b3", addresses[2]);
   for (const name of ["b2", "b3"]) {
     await inEpoch(cluster, name, 2);
-    await eventually(
+    await cluster.until(
       `${name} has everything`,
       () => cluster.partition(name)?.machine.endOffset === 10,
     );
     assertEquals(setAsides(cluster, name).length, 1);
   }
-  await eventually("three voters", () => {
+  await cluster.until("three voters", () => {
     return cluster.partition("b1")!.replica.raft.membership.voters.length === 3;
   });
 });
@@ -69,7 +68,7 @@ Deno.test("a disk that fails while the replica of the old epoch is closed ends t
   const running = cluster.get("b1");
   running.disk.syncsFail = true;
   recover(cluster, 10, ...ids);
-  const reason = await eventually("the end of b1", () => running.fatal);
+  const reason = await cluster.until("the end of b1", () => running.fatal);
   assertEquals((reason as TrilogError).code, "disk_failed");
   running.disk.syncsFail = false;
   running.fatal = null;
@@ -81,7 +80,7 @@ Deno.test("a replica of the next epoch that cannot be named for want of room tak
   const { disk } = cluster.get("b1");
   disk.fullFor = "identity";
   recover(cluster, 10, ...ids);
-  await eventually("a second attempt", () => disk.foundFull > 1);
+  await cluster.until("a second attempt", () => disk.foundFull > 1);
   assertEquals(cluster.partition("b1"), null);
   disk.fullFor = "";
   await inEpoch(cluster, "b1", 2);
@@ -99,7 +98,7 @@ Deno.test("a log is not copied to a disk that has no room for it", async () => {
   let asked = 0;
   disk.freeBytes = () => (asked += 1, 10);
   recover(cluster, 10, ...ids);
-  await eventually("a second attempt", () => asked > 6);
+  await cluster.until("a second attempt", () => asked > 6);
   assertEquals(cluster.partition("b1"), null);
   disk.freeBytes = freeBytes;
   await inEpoch(cluster, "b1", 2);
@@ -136,5 +135,5 @@ Deno.test("a crash before the copy is whole leaves the old epoch, one after it b
   assertEquals(cluster.hosted("b1")!.notes.epoch, 2);
   assertEquals(existsSync(old), false);
   await cluster.led("b1");
-  await eventually("the gap", () => cluster.partition("b1")?.machine.endOffset === 5);
+  await cluster.until("the gap", () => cluster.partition("b1")?.machine.endOffset === 5);
 });

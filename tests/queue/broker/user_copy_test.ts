@@ -15,7 +15,6 @@ import { UserCopy } from "../../../lib/queue/broker/user_copy.ts";
 import type { Managers } from "../../../lib/queue/client/managers.ts";
 import type { Method } from "../../../lib/queue/protocol/mod.ts";
 import { newClient } from "../../consensus/net/helpers.ts";
-import { eventually } from "../../real_time.ts";
 import { verifiersOf } from "../metadata/fixture.ts";
 import { TestBrokers } from "./cluster.ts";
 
@@ -37,7 +36,7 @@ Deno.test("a broker serves clients by the newest users, also after a start witho
       timeMs: 0,
     }).then(() => "served", (thrown) => toTrilogError(thrown).code);
   const becomes = async (wanted: string) => {
-    await eventually(wanted, async () => await outcome() === wanted);
+    await cluster.until(wanted, async () => await outcome() === wanted);
   };
   await becomes("served");
   cluster.managers.users = [root];
@@ -87,7 +86,10 @@ Deno.test("a user that logs in does what its rights allow, until they are revoke
   cluster.managers.usersVersion = 2;
   await cluster.host("b1");
   const clientOf = (password: string) =>
-    newClient({ policy: clientPolicy("test", userCredential("alice", password)) });
+    newClient({
+      ...cluster.surroundings,
+      policy: clientPolicy("test", userCredential("alice", password)),
+    });
   using client = clientOf("secret!!");
   using thief = clientOf("Secret!!");
   const outcome = async <Request>(
@@ -118,7 +120,7 @@ Deno.test("a user that logs in does what its rights allow, until they are revoke
   const target = { groupId: "g", epoch: 1 };
   const end = { ...target, at: "latest", timeMs: 0 } as const;
   const commit = { ...target, group: "g", generation: 1, member: "m", offset: 0 };
-  await eventually(
+  await cluster.until(
     "the users",
     async () => await outcome(client, listOffsetsMethod, end) === "served",
   );
@@ -128,7 +130,7 @@ Deno.test("a user that logs in does what its rights allow, until they are revoke
   assertEquals((await words()).has("words"), true);
   cluster.managers.users = [root, { ...alice, grants: [] }];
   cluster.managers.usersVersion = 3;
-  await eventually(
+  await cluster.until(
     "the revocation",
     async () => await outcome(client, listOffsetsMethod, end) === "not_authorized",
   );

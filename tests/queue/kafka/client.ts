@@ -7,7 +7,7 @@ import {
   writeRequest,
 } from "../../../lib/queue/kafka/frames.ts";
 import type { ApiName, apis } from "../../../lib/queue/kafka/messages/mod.ts";
-import type { Socket } from "../../../lib/consensus/net/socket.ts";
+import type { Socket, Sockets } from "../../../lib/consensus/net/socket.ts";
 import { connectTcp } from "../../../lib/consensus/net/tcp.ts";
 
 export type Asked<Name extends ApiName> = Parameters<(typeof apis)[Name]["request"]["write"]>[1];
@@ -20,8 +20,8 @@ export class RawKafkaClient {
     this.reader = new FrameReader(socket, new Uint8Array(0));
   }
 
-  static async connect(address: string): Promise<RawKafkaClient> {
-    return new RawKafkaClient(await connectTcp(address));
+  static async connect(address: string, sockets?: Sockets): Promise<RawKafkaClient> {
+    return new RawKafkaClient(await (sockets?.connect(address) ?? connectTcp(address)));
   }
 
   [Symbol.dispose](): void {

@@ -14,6 +14,7 @@ import { initProducerIdHandler } from "../../../lib/queue/kafka/transactions.ts"
 import { collectGarbage, heldMemory } from "../../memory.ts";
 import { verifiersOf } from "../metadata/fixture.ts";
 import { batchOf } from "../partition/support.ts";
+import { REAL } from "../broker/cluster.ts";
 import { KafkaWorld } from "./world.ts";
 import { processorMs } from "../../processor_time.ts";
 import { eventually } from "../../real_time.ts";
@@ -62,12 +63,12 @@ async function flood(world: KafkaWorld, bytes: Uint8Array): Promise<void> {
 }
 
 Deno.test("attack: Kafka clients with unfinished requests fill the memory of a broker", async () => {
-  await using world = await KafkaWorld.start(1);
+  await using world = await KafkaWorld.start(1, REAL);
   await flood(world, unfinished(limits.kafkaRequestBytes));
 });
 
 Deno.test("attack: Kafka clients with requests behind one that waits fill the memory of a broker", async () => {
-  await using world = await KafkaWorld.start(1);
+  await using world = await KafkaWorld.start(1, REAL);
   const partition = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 };
   const waits = writeRequest("Fetch", { version: 11, correlationId: 1, clientId: null }, {
     maxWaitMs: 60_000,
@@ -82,7 +83,7 @@ Deno.test("attack: Kafka clients with requests behind one that waits fill the me
 });
 
 Deno.test("attack: Kafka clients that have not logged in send large requests", async () => {
-  await using world = await KafkaWorld.start(1);
+  await using world = await KafkaWorld.start(1, REAL);
   const user = { name: "root", verifiers: verifiersOf(1), createdAtMs: 1 };
   world.brokers.managers.users = [{ ...user, grants: [{ right: "admin", topics: "*" }] }];
   world.brokers.managers.usersVersion = 2;
@@ -107,7 +108,7 @@ async function fill(world: KafkaWorld, count: number): Promise<void> {
 }
 
 Deno.test("attack: Kafka clients that wait for more than there is fill the memory of a broker", async () => {
-  await using world = await KafkaWorld.start(1);
+  await using world = await KafkaWorld.start(1, REAL);
   await fill(world, 3);
   const most = 2 ** 30;
   const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: most }];
@@ -139,7 +140,7 @@ Deno.test("attack: Kafka clients that wait for more than there is fill the memor
 });
 
 Deno.test("attack: Kafka clients that read no answers fill the memory of a broker", async () => {
-  await using world = await KafkaWorld.start(1);
+  await using world = await KafkaWorld.start(1, REAL);
   const { address } = world.brokers.get("b1").broker;
   const header = { version: 11, correlationId: 1, clientId: null };
   await fill(world, 10);
@@ -197,7 +198,7 @@ async function leavesTurns<T>(request: () => Promise<T>): Promise<T> {
 }
 
 Deno.test("attack: one request has a broker look up dozens of times at once", async () => {
-  await using world = await KafkaWorld.start(1);
+  await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
   const records = [batchOf(9_000, {}, 5_000)];
   const topicData = [{ name: "g", partitionData: [{ index: 0, records }] }];
@@ -212,7 +213,7 @@ Deno.test("attack: one request has a broker look up dozens of times at once", as
 });
 
 Deno.test("attack: one request has hundreds of batches that are small and take long", async () => {
-  await using world = await KafkaWorld.start(1);
+  await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
   const builder = new BatchBuilder();
   builder.add(null, new Uint8Array(limits.messageBytes - 1), 1_000);
@@ -226,7 +227,7 @@ Deno.test("attack: one request has hundreds of batches that are small and take l
 });
 
 Deno.test("attack: one request asks for thousands of partitions that do not exist", async () => {
-  await using world = await KafkaWorld.start(1);
+  await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
   const partitions = Array.from({ length: 10_000 }, (_, at) => ({
     partition: at + 1,
@@ -240,7 +241,7 @@ Deno.test("attack: one request asks for thousands of partitions that do not exis
 });
 
 Deno.test("attack: a partition that is fetched thousands of times in one request", async () => {
-  await using world = await KafkaWorld.start(1);
+  await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
   const partition = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 };
   const partitions = Array.from({ length: 5_000 }, () => partition);

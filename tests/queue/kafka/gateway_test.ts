@@ -8,9 +8,9 @@ import { batchesIn, recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { clientToken } from "../../../lib/consensus/net/keys.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { writeRequest } from "../../../lib/queue/kafka/frames.ts";
-import { eventually } from "../../real_time.ts";
 import { largeBatch, lineOf } from "../batch/large_batch.ts";
 import { fromBase64 } from "../batch/support.ts";
+import { REAL } from "../broker/cluster.ts";
 import { batchOf, batchOfBytes, sentBy } from "../partition/support.ts";
 import { verifiersOf } from "../metadata/fixture.ts";
 import type { Asked, RawKafkaClient } from "./client.ts";
@@ -244,7 +244,7 @@ Deno.test("a request with large batches for many partitions is taken in one by o
 });
 
 Deno.test("a batch that is large when unpacked is stored as several, in the order of requests", async () => {
-  await using world = await KafkaWorld.start(1);
+  await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
   const count = 4_000;
   const large = largeBatch(count, "gzip");
@@ -268,7 +268,7 @@ Deno.test("a batch that is large when unpacked is stored as several, in the orde
 });
 
 Deno.test("a large batch is given up when its client leaves, unless that wants no answer", async () => {
-  await using world = await KafkaWorld.start(1);
+  await using world = await KafkaWorld.start(1, REAL);
   const count = 4_000;
   const large = largeBatch(count, "gzip");
   const header = { version: 7, correlationId: 1, clientId: null };
@@ -277,7 +277,7 @@ Deno.test("a large batch is given up when its client leaves, unless that wants n
     await client.write(writeRequest("Produce", header, produceRequest(large, acks)));
   }
   const { machine } = world.brokers.partition("b1")!;
-  await eventually("the second batch", () => machine.endOffset > 0);
+  await world.brokers.until("the second batch", () => machine.endOffset > 0);
   using client = await world.client("b1");
   assertEquals(await produce(client, batchOf(1)), [kafkaError.none, count]);
 });
@@ -287,7 +287,7 @@ Deno.test("the token for clients is the password of the user token", async () =>
   world.brokers.managers.users = [root];
   world.brokers.managers.usersVersion = 2;
   const { access } = world.brokers.get("b1").broker;
-  await eventually("the users", () => access.required);
+  await world.brokers.until("the users", () => access.required);
   const logIn = async (client: RawKafkaClient, password: string) => {
     await client.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
     const authBytes = utf8(`\0token\0${password}`);

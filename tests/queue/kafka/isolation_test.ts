@@ -3,7 +3,6 @@
 import { assertEquals } from "@std/assert";
 import { batchesIn, endOffsetOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import { eventually } from "../../real_time.ts";
 import { batchOf } from "../partition/support.ts";
 import type { RawKafkaClient } from "./client.ts";
 import { KafkaWorld } from "./world.ts";
@@ -55,7 +54,7 @@ Deno.test("a Kafka consumer sees open transactions or not, as its isolation leve
     takesPart: ({ producerId }) => Promise.resolve({ open: open.has(producerId), ended: null }),
   };
   world.brokers.managers.level = 2;
-  await eventually("the partition has the level", async () => {
+  await world.brokers.until("the partition has the level", async () => {
     const [errorCode] = await produce(client, P);
     return errorCode === kafkaError.none;
   });

@@ -4,12 +4,13 @@ import { assertEquals } from "@std/assert";
 // @ts-types="kafkajs/types/index.d.ts"
 import kafkajs from "kafkajs/index.js";
 import { lineOf } from "../batch/large_batch.ts";
+import { REAL } from "../broker/cluster.ts";
 import { KafkaWorld } from "./world.ts";
 
 const { CompressionTypes, Kafka, logLevel } = kafkajs;
 
 Deno.test("kafkajs sends 3 MB of lines at once, compressed", async () => {
-  await using world = await KafkaWorld.start(1);
+  await using world = await KafkaWorld.start(1, REAL);
   const brokers = [world.brokers.get("b1").broker.address];
   const once = { retry: { retries: 0 }, connectionTimeout: 30_000 };
   const kafka = new Kafka({ clientId: "test", brokers, logLevel: logLevel.NOTHING, ...once });

@@ -4,7 +4,6 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { compactionOf } from "../../../lib/queue/protocol/compaction.ts";
-import { eventually } from "../../real_time.ts";
 import { KafkaWorld } from "./world.ts";
 
 Deno.test("a compacted topic names the messages of a batch that have no key", async () => {
@@ -54,7 +53,7 @@ Deno.test("the first batches of a client that wants no answer, and leaves, obey 
     }
   }
   const { machine } = world.brokers.partition("b1")!;
-  await eventually("the small messages", () => machine.endOffset >= 2);
+  await world.brokers.until("the small messages", () => machine.endOffset >= 2);
   assertEquals(machine.endOffset, 2);
 });
 

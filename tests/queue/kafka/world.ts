@@ -6,7 +6,6 @@ import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { isValidName } from "../../../lib/base/limits.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import { randomIdentity } from "../../../lib/base/system_random.ts";
 import { delegatedMethod } from "../../../lib/queue/access/delegation.ts";
 import { KafkaGateway } from "../../../lib/queue/kafka/gateway.ts";
@@ -19,8 +18,7 @@ import {
   topicOptionsMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { noteActMethod } from "../../../lib/queue/protocol/users.ts";
-import { eventually } from "../../real_time.ts";
-import { CLUSTER, TestBrokers } from "../broker/cluster.ts";
+import { CLUSTER, type REAL, TestBrokers } from "../broker/cluster.ts";
 import { topicOf } from "../client/topic_metadata.ts";
 import { RawKafkaClient } from "./client.ts";
 
@@ -52,15 +50,15 @@ export class KafkaWorld {
   private constructor(readonly brokers: TestBrokers) {}
 
   /** So many brokers; partition 0 of topic `g` is on all, led by the first. */
-  static async start(count: number): Promise<KafkaWorld> {
-    const world = new KafkaWorld(await TestBrokers.start(count));
+  static async start(count: number, surroundings?: typeof REAL): Promise<KafkaWorld> {
+    const world = new KafkaWorld(await TestBrokers.start(count, undefined, surroundings));
     const names = Array.from({ length: count }, (_, at) => `b${at + 1}`);
     for (const name of names) world.attach(name);
     const { brokers } = world;
     await brokers.host(...names);
     const knows = (name: string) =>
       brokers.partition(name)?.replica.raft.leader === brokers.id("b1");
-    await eventually("all know the leader", () => names.every(knows));
+    await brokers.until("all know the leader", () => names.every(knows));
     return world;
   }
 
@@ -69,7 +67,10 @@ export class KafkaWorld {
   }
 
   client(name: string): Promise<RawKafkaClient> {
-    return RawKafkaClient.connect(this.brokers.get(name).broker.address);
+    return RawKafkaClient.connect(
+      this.brokers.get(name).broker.address,
+      this.brokers.surroundings.sockets,
+    );
   }
 
   private attach(name: string): void {
@@ -83,7 +84,7 @@ export class KafkaWorld {
         logDirectory: "data",
         freeBytes: () => 1_000,
         managersLog: () => Promise.resolve(null),
-        clock: systemClock,
+        clock: this.brokers.clock,
         random: new Prng(1),
         logger: silentLogger,
         newRequestId: randomIdentity,

@@ -1,94 +1,89 @@
+/** Managers and brokers on virtual time, network and disks: what the managers keep, and how soon. */
+
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import {
-  createTopicMethod,
   deleteTopicMethod,
   drainBrokerMethod,
   movePartitionMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import type { Managers } from "../../../lib/queue/client/managers.ts";
-import { SimClock } from "../../../lib/tools/sim/clock.ts";
-import { SimProcess } from "../../../lib/tools/sim/process.ts";
-import { unlimited } from "./fixture.ts";
-import { LIVENESS, World } from "./simulation.ts";
+import { METADATA_GROUP } from "../../../lib/tools/sim/deployment/machine.ts";
+import type { BrokerMachine } from "../../../lib/tools/sim/deployment/servers.ts";
+import { VirtualCluster } from "../../virtual_cluster.ts";
 
-function aliveBrokers(world: World): string[] {
-  return world.newest().sortedBrokers().filter(({ alive }) => alive).map(({ id }) => id);
+const liveness = { intervalMs: 500, timeToDeadMs: 5_000, takeoverMs: 10_000 };
+const upkeep = { replaceAfterMs: 2_000, rebalancing: "auto" } as const;
+
+function started(seed: number, brokers = 3): Promise<VirtualCluster> {
+  return VirtualCluster.start(seed, { brokers, liveness, upkeep, managerSegmentBytes: 8 * 1024 });
 }
 
-function topic(name: string, partitions = 2) {
-  return { requestId: `create-${name}`, name, partitions, settings: unlimited };
+function aliveBrokers({ deployment }: VirtualCluster): string[] {
+  return deployment.metadata!.sortedBrokers().filter(({ alive }) => alive).map(({ id }) => id);
 }
 
-function newClient(world: World): Managers {
-  return world.client(new SimProcess(world.scheduler, "client"));
+function hostedBy({ broker }: BrokerMachine): string[] {
+  return [...broker!.hosting.all()].map(({ notes }) => notes.groupId).sort();
 }
 
 Deno.test("assignments reach brokers within milliseconds, not heartbeat intervals", async () => {
-  const world = new World(1, 3);
-  await world.ready();
+  const world = await started(1);
   await world.run(2_000);
-  const client = newClient(world);
-  const beforeMs = world.scheduler.nowMs;
-  await world.settle(client.request(createTopicMethod, topic("logs"), 10_000));
-  await world.until("all host it", () => world.brokers.every(({ hosted }) => hosted.size === 2));
-  assert(world.scheduler.nowMs - beforeMs < LIVENESS.intervalMs / 4);
+  const beforeMs = world.nowMs;
+  await world.settle(world.createTopic("logs", 2));
+  const { brokers } = world.deployment;
+  await world.until("all host it", () => brokers.every((one) => hostedBy(one).length === 2));
+  assert(world.nowMs - beforeMs < liveness.intervalMs / 4);
 });
 
 Deno.test("the leading manager dies while topics are created: each exists once, none is lost", async () => {
-  const world = new World(2, 3);
-  await world.ready();
-  const client = newClient(world);
-  const creating = Array.from(
-    { length: 12 },
-    (_, at) => client.request(createTopicMethod, topic(`t${at}`), 10_000),
-  );
-  await world.run(3);
-  const leader = world.leader()!;
-  leader.kill();
+  const world = await started(2);
+  const { deployment } = world;
+  // The client has its connections.
+  await world.settle(world.createTopic("first"));
+  const creating = Array.from({ length: 12 }, (_, at) => world.createTopic(`t${at}`, 2));
+  await world.run(2);
+  const { machine } = deployment.leader(METADATA_GROUP)!;
+  machine.stop("power");
   await world.settle(Promise.all(creating));
-  await world.until("a follower shows them", () => world.newest().topics.size === 12);
-  assertEquals(world.newest().counters.get("topic"), 13, "no number was used twice or in vain");
-  leader.restart();
-  await world.until(
-    "the restarted one is level",
-    () =>
-      leader.machine.state.version === world.newest().version && leader.machine.state.version > 12,
-  );
+  await world.until("a follower shows them", () => deployment.metadata!.topics.size === 13);
+  assertEquals(deployment.metadata!.counters.get("topic"), 14, "no number used twice or in vain");
+  machine.start();
+  const { metadata } = deployment.managers.find((manager) => manager === machine)!;
+  await world.until("it is level", () => metadata.state.version === deployment.metadata!.version);
+  assert(metadata.state.version > 12);
 });
 
 Deno.test("after a failover only brokers without heartbeats are declared dead, and in time", async () => {
-  const world = new World(3, 3);
-  await world.ready();
+  const world = await started(3);
+  const { deployment } = world;
   await world.run(4_000);
-  world.brokers[0].process.kill();
+  deployment.brokers[0].stop("kill");
   await world.run(1_000);
-  world.leader()!.kill();
-  const killedMs = world.scheduler.nowMs;
+  deployment.leader(METADATA_GROUP)!.machine.stop("power");
+  const killedMs = world.nowMs;
   await world.until("the dead one is declared", () => aliveBrokers(world).length === 2);
-  const tookMs = world.scheduler.nowMs - killedMs;
+  const tookMs = world.nowMs - killedMs;
   assertEquals(aliveBrokers(world), ["b2", "b3"]);
-  assert(tookMs >= LIVENESS.timeToDeadMs - 2_000, `took ${tookMs} ms`);
-  assert(tookMs < LIVENESS.timeToDeadMs + 3_000, `took ${tookMs} ms`);
-  world.brokers[0].restart();
+  assert(tookMs >= liveness.timeToDeadMs - 2_000, `took ${tookMs} ms`);
+  assert(tookMs < liveness.timeToDeadMs + 3_000, `took ${tookMs} ms`);
+  deployment.brokers[0].start();
   await world.until("it is alive again", () => aliveBrokers(world).length === 3, 2_000);
 });
 
 Deno.test("everything at once loses power: all is there again", async () => {
-  const world = new World(4, 3);
-  await world.ready();
-  const client = newClient(world);
-  await world.settle(client.request(createTopicMethod, topic("logs"), 10_000));
-  const before = world.newest().topics.get("logs")!.partitions.map(({ groupId }) => groupId);
-  for (const machine of [...world.managers, ...world.brokers]) machine.process.kill();
-  for (const manager of world.managers) manager.kill();
+  const world = await started(4);
+  const { deployment } = world;
+  await world.settle(world.createTopic("logs", 2));
+  const groups = () =>
+    deployment.metadata!.topics.get("logs")!.partitions.map((one) => one.groupId);
+  const before = groups();
+  for (const machine of deployment.machines) deployment.crash(machine, "power", 60_000);
   await world.run(60_000);
-  for (const machine of [...world.managers, ...world.brokers]) machine.restart();
-  await world.until("a leader", () => world.leader() !== undefined);
+  await world.until("a leader", () => deployment.leader(METADATA_GROUP) !== null);
   await world.run(2_000);
-  const after = world.newest().topics.get("logs")!.partitions.map(({ groupId }) => groupId);
-  assertEquals(after, before);
+  assertEquals(groups(), before);
   assertEquals(aliveBrokers(world), ["b1", "b2", "b3"]);
 });
 
@@ -99,50 +94,35 @@ class Operator {
   acknowledged = 0;
   private number = 0;
 
-  constructor(private readonly world: World, private readonly client: Managers) {}
+  constructor(private readonly world: VirtualCluster) {}
 
   async act(): Promise<void> {
-    const { random } = this.world;
-    this.number += 1;
+    const { random, deployment, program: { client: { managers } } } = this.world;
     const name = `t${random.below(6)}`;
-    const requestId = `q${this.number}`;
+    const requestId = `q${++this.number}`;
+    const brokers = random.shuffled(deployment.brokers.map(({ name }) => name)).slice(0, 3);
+    const count = (asked: Promise<unknown>) => asked.then(() => this.acknowledged += 1, () => {});
     const draw = random.next();
     if (draw < 0.45) {
-      await this.change(
-        name,
-        true,
-        () => this.client.request(createTopicMethod, { ...topic(name), requestId }, 4_000),
-      );
+      await this.change(name, true, this.world.createTopic(name, 2, requestId, 4_000));
     } else if (draw < 0.65) {
       await this.change(
         name,
         false,
-        () => this.client.request(deleteTopicMethod, { requestId, name }, 4_000),
+        managers.request(deleteTopicMethod, { requestId, name }, 4_000),
       );
     } else if (draw < 0.75) {
-      const broker = random.pick(this.world.brokers).id;
-      const drain = { requestId, broker, draining: random.chance(0.4) };
-      await this.client.request(drainBrokerMethod, drain, 4_000).then(
-        () => this.acknowledged += 1,
-        () => {},
-      );
+      const drain = { requestId, broker: brokers[0], draining: random.chance(0.4) };
+      await count(managers.request(drainBrokerMethod, drain, 4_000));
     } else {
-      const brokers = random.shuffled(this.world.brokers.map(({ id }) => id)).slice(0, 3);
       const move = { requestId, topic: name, partition: random.below(2), brokers };
-      await this.client.request(movePartitionMethod, move, 4_000).then(
-        () => this.acknowledged += 1,
-        () => {},
-      );
+      await count(managers.request(movePartitionMethod, move, 4_000));
     }
   }
 
-  private async change(
-    name: string,
-    exists: boolean,
-    run: () => Promise<unknown>,
-  ): Promise<void> {
+  private async change(name: string, exists: boolean, asked: Promise<unknown>): Promise<void> {
     try {
-      await run();
+      await asked;
       this.acknowledged += 1;
       this.certain.set(name, exists);
     } catch (thrown) {
@@ -155,73 +135,94 @@ class Operator {
 }
 
 /** Something befalls a manager or a broker, or ends. */
-function misfortune(world: World): void {
-  const { random, network, managers } = world;
-  const broker = random.pick(world.brokers);
+function misfortune({ random, deployment: { links, managers, brokers } }: VirtualCluster): void {
+  const broker = random.pick(brokers);
   if (random.chance(0.3)) {
-    if (!broker.process.alive) broker.restart();
-    else if (world.brokers.every(({ process }) => process.alive)) broker.process.kill();
+    if (!broker.running) broker.start();
+    else if (brokers.every(({ running }) => running)) broker.stop("kill");
     return;
   }
   const manager = random.pick(managers);
   const other = random.pick(managers);
   const draw = random.below(6);
-  if (draw < 2 && manager.process.alive) manager.kill();
-  else if (draw < 4 && !manager.process.alive) manager.restart();
-  else if (draw === 4 && manager !== other) network.cut(manager.name, other.name);
-  else network.heal();
+  if (draw < 2 && manager.running) manager.stop("power");
+  else if (draw < 4 && !manager.running) manager.start();
+  else if (draw === 4 && manager !== other) links.cut(manager.name, other.name);
+  else links.heal();
+}
+
+/** No manager may want a replica that a broker deletes, or count on it. Gives how many there were. */
+function watchDeletions({ scheduler, deployment }: VirtualCluster): () => number {
+  const watched = new WeakSet<object>();
+  const wrong: string[] = [];
+  let deletions = 0;
+  scheduler.afterEachStep(() => {
+    for (const { broker, name, lastReplicaId } of deployment.brokers) {
+      const { hosting } = broker!;
+      if (watched.has(hosting)) continue;
+      watched.add(hosting);
+      const remove = hosting.delete.bind(hosting);
+      hosting.delete = (hosted) => {
+        deletions += 1;
+        const { groupId } = hosted.notes;
+        const placed = deployment.metadata?.partitionOf(groupId);
+        const { replicas = [], voters = [] } = placed?.topic.partitions[placed.partition] ?? {};
+        if ([...replicas, ...voters].includes(lastReplicaId!)) wrong.push(`${name}: ${groupId}`);
+        remove(hosted);
+      };
+    }
+  });
+  return () => (assertEquals(wrong, [], "deleted though wanted, or a voter"), deletions);
 }
 
 for (let seed = 1; seed <= 6; seed += 1) {
   Deno.test(`managers under random faults keep what they acknowledged, seed ${seed}`, async () => {
-    const world = new World(seed, 5);
-    await world.ready();
-    const process = new SimProcess(world.scheduler, "operator");
-    const clock = new SimClock(process);
-    const operator = new Operator(world, world.client(process));
+    const world = await started(seed, 5);
+    const { deployment } = world;
+    const deletions = watchDeletions(world);
+    const operator = new Operator(world);
     let working = true;
     const work = (async () => {
       while (working) {
         await operator.act();
-        await sleep(clock, 40);
+        await sleep(world.program.clock, 40);
       }
     })();
     for (let fault = 0; fault < 40; fault += 1) {
       await world.run(world.random.between(50, 1_500));
       misfortune(world);
     }
-    world.network.heal();
-    for (const machine of [...world.managers, ...world.brokers]) {
-      if (!machine.process.alive) machine.restart();
-    }
-    await world.until("the cluster works again", () => world.leader() !== undefined);
+    deployment.links.heal();
+    for (const machine of deployment.machines) machine.start();
+    await world.until("the cluster works again", () => deployment.leader(METADATA_GROUP) !== null);
     working = false;
     await world.settle(work);
     await settled(world);
     for (const [name, exists] of operator.certain) {
-      assertEquals(world.newest().topics.has(name), exists, name);
+      assertEquals(deployment.metadata!.topics.has(name), exists, name);
     }
     assert(operator.acknowledged > 20, `only ${operator.acknowledged} were acknowledged`);
-    assert(world.deletions > 10, `only ${world.deletions} replicas were deleted`);
+    assert(deletions() > 10, `only ${deletions()} replicas were deleted`);
   });
 }
 
 /** Waits until all managers have one state and all brokers are as it wants them. */
-async function settled(world: World): Promise<void> {
+async function settled(world: VirtualCluster): Promise<void> {
+  const { deployment } = world;
   await world.until("brokers host what is wanted and nothing else", () => {
-    const state = world.newest();
+    const state = deployment.metadata!;
     if (state.tombstones.size > 0) return false;
-    return world.brokers.every(({ replicaId, hosted }) => {
-      const wanted = state.sortedTopics().flatMap(({ partitions }) => partitions)
-        .filter(({ replicas }) => replicas.includes(replicaId)).map(({ groupId }) => groupId);
-      return hosted.size === wanted.length && wanted.every((groupId) => hosted.has(groupId));
+    const partitions = [...state.topics.values()].flatMap(({ partitions }) => partitions);
+    return deployment.brokers.every((broker) => {
+      const wanted = partitions.filter(({ replicas }) => replicas.includes(broker.replicaId!));
+      return wanted.map(({ groupId }) => groupId).sort().join() === hostedBy(broker).join();
     });
   });
   await world.run(1_000);
   // Upkeep may still have something to even out.
   await world.until("all managers have one state", () => {
-    const states = world.managers.map(({ machine }) => String(machine.snapshot()));
+    const states = deployment.managers.map(({ metadata }) => String(metadata.snapshot()));
     return new Set(states).size === 1;
   });
-  assertEquals(aliveBrokers(world).length, world.brokers.length, "brokers never fell silent");
+  assertEquals(aliveBrokers(world).length, deployment.brokers.length, "all brokers are alive");
 }

@@ -2,14 +2,8 @@
 
 import { assert } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
-import { Prng } from "../../../lib/base/prng.ts";
-import type { Client } from "../../../lib/queue/client/client.ts";
-import { createTopicMethod } from "../../../lib/queue/protocol/mod.ts";
-import { ClientProcess } from "../../../lib/tools/sim/deployment/clients.ts";
-import { Deployment } from "../../../lib/tools/sim/deployment/deployment.ts";
-import { deploymentOptionsOf } from "../../../lib/tools/sim/deployment/options.ts";
-import { MICROTASK_TURNS } from "../../../lib/tools/sim/deployment/simulation.ts";
-import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import type { ClientProcess } from "../../../lib/tools/sim/deployment/clients.ts";
+import { VirtualCluster } from "../../virtual_cluster.ts";
 
 const HOP_MS = 0.1;
 const SYNC_MS = 0.4;
@@ -20,24 +14,11 @@ const ENTRY_MS = 2 * HOP_MS + SYNC_MS;
 const JOB_MS = 3 * (ENTRY_MS + 2 * HOP_MS + 2 * TURN_MS);
 const WORKERS = 20;
 
-function newDeployment(scheduler: Scheduler, random: Prng): Deployment {
-  const options = deploymentOptionsOf(1, {
-    ...{ managers: 3, brokers: 3, spares: 0, kinds: [], isUpgraded: false, clockError: 0 },
-    links: { loss: 0, delayMs: [HOP_MS, HOP_MS], chop: 0 },
-    syncMs: [SYNC_MS, SYNC_MS],
-    turnMs: TURN_MS,
-  });
-  return new Deployment(scheduler, options, random);
-}
-
 /** Workers that finish each job at once; gives the times from `produce` to the answer to `done`. */
 async function timesOf(
-  { client, clock }: { readonly client: Client; readonly clock: ClientProcess["clock"] },
+  { client, clock }: ClientProcess,
   pausesMs: readonly number[],
 ): Promise<number[]> {
-  const settings = { retentionBytes: 0, retentionMs: 0 };
-  const request = { requestId: "jobs", name: "jobs", partitions: 1, settings };
-  await client.managers.request(createTopicMethod, request, 60_000);
   const startMs: number[] = [];
   const times: number[] = [];
   const work = async () => {
@@ -58,18 +39,17 @@ async function timesOf(
 }
 
 Deno.test("a job waits for the network and the disks only; news during an entry is not lost", async () => {
-  const scheduler = new Scheduler(MICROTASK_TURNS);
-  const random = new Prng(1);
-  const deployment = newDeployment(scheduler, random.fork());
-  const program = new ClientProcess(deployment, "program", random.fork());
-  deployment.start();
-  await scheduler.runUntil(2_000);
+  const cluster = await VirtualCluster.start(1, {
+    links: { loss: 0, delayMs: [HOP_MS, HOP_MS], chop: 0 },
+    syncMs: [SYNC_MS, SYNC_MS],
+    turnMs: TURN_MS,
+    journalBytes: 0,
+  });
+  await cluster.runTo(2_000);
+  await cluster.settle(cluster.createTopic("jobs"));
   const alone = Array.from({ length: 10 }, () => 10);
   const together = Array.from({ length: 50 }, (_, at) => at % 5 === 4 ? 20 : at * 0.04);
-  let times: number[] = [];
-  const isDone = () => times.length > 0;
-  void timesOf(program, [...alone, ...together]).then((found) => times = found);
-  await scheduler.runUntil(60_000, isDone);
+  const times = await cluster.settle(timesOf(cluster.program, [...alone, ...together]));
   // The first one opens connections.
   for (const ms of times.slice(1, alone.length)) assert(ms <= JOB_MS, `${ms}`);
   // The message, the reading, the delivery and the end may each come while another one is under way.

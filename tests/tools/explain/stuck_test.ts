@@ -5,7 +5,6 @@ import type { AskServer } from "../../../lib/tools/explain/reading.ts";
 import { readStuck } from "../../../lib/tools/explain/stuck.ts";
 import { TestBrokers } from "../../queue/broker/cluster.ts";
 import { broker, cluster as statusOf, partition } from "../../queue/manager/status_fixture.ts";
-import { eventually } from "../../real_time.ts";
 
 const NAMES = ["b1", "b2", "b3"];
 
@@ -33,7 +32,7 @@ Deno.test("the logs show that two of the next voters are missing in the middle o
     next.map((id, at) => [id, { name: ["b1", "b4", "b5"][at], address: "127.0.0.1:1" }]),
   );
   replica.changeMembers({ voters: next, learners: [], nodes }).catch(() => {});
-  const found = await eventually("no leader can be elected", async () => {
+  const found = await cluster.until("no leader can be elected", async () => {
     const stuck = await readStuck(status, askServer);
     return stuck.get("logs/0");
   });
