@@ -10,7 +10,7 @@ import { kafkaClients } from "./kafka/present.ts";
 processes.test("Kafka clients read from a time on, and meet the command line and HTTP", async (harness) => {
   const cluster = await QueueCluster.started(harness, { http: true });
   const http = new PersistentClient(cluster.managers.map(({ http }) => http!));
-  const servers = cluster.brokers.map(({ address }) => address).join(",");
+  const servers = cluster.brokerAddresses;
   const clients = await kafkaClients(harness, { servers, login: null });
   await cluster.createTopic("t", 2);
   await cluster.done(["produce", "t"], "too old\n");
@@ -42,7 +42,7 @@ processes.test("Kafka clients read from a time on, and meet the command line and
 
 processes.test("Kafka clients make, describe, change and delete topics, and delete groups", async (harness) => {
   const cluster = await QueueCluster.started(harness);
-  const servers = cluster.brokers.map(({ address }) => address).join(",");
+  const servers = cluster.brokerAddresses;
   await cluster.createTopic("t");
   await cluster.done(["produce", "t"], "one\ntwo\n");
   for (const [name, client] of await kafkaClients(harness, { servers, login: null })) {

@@ -2,7 +2,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import kafkajs from "kafkajs/index.js";
 import { describeGroup, settled } from "../e2e/group_members.ts";
-import { eventually, type Harness, processes, withHarness } from "../e2e/harness.ts";
+import { eventually, type Harness, processes, skippedIf } from "../e2e/harness.ts";
 import { presentClients, startConsumer } from "./kafka_consumers.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 
@@ -58,38 +58,29 @@ async function shareAndReplace(
 
 const present = presentClients();
 const confluent = present.get("python3-confluent-kafka");
+const withSeveral = skippedIf(present.size < 2);
+const withConfluent = skippedIf(!confluent);
 
-Deno.test({
-  name: "members of three Kafka clients share a group; one that is killed is replaced",
-  ignore: present.size < 2,
-  fn: () =>
-    withHarness(async (harness) => {
-      await shareAndReplace(harness, await started(harness), "g", [...present.keys()]);
-    }),
+withSeveral.test("members of three Kafka clients share a group; one that is killed is replaced", async (harness) => {
+  await shareAndReplace(harness, await started(harness), "g", [...present.keys()]);
 });
 
-Deno.test("three members of each Kafka client share a group; one that is killed is replaced", async () => {
+processes.test("three members of each Kafka client share a group; one that is killed is replaced", async (harness) => {
   const clients = [...present.keys(), "kafkajs"];
-  await withHarness(async (harness) => {
-    const world = await started(harness);
-    for (const client of clients) {
-      await shareAndReplace(harness, world, `group-of-${client}`, [client, client, client]);
-    }
-  });
+  const world = await started(harness);
+  for (const client of clients) {
+    await shareAndReplace(harness, world, `group-of-${client}`, [client, client, client]);
+  }
 });
 
-const crowded = "a group of fifty members divides its partitions, and again when one leaves";
-
-Deno.test(crowded, { ignore: !confluent }, async () => {
-  await withHarness(async (harness) => {
-    const { cluster, servers } = await started(harness);
-    await cluster.createTopic("crowd", 50);
-    const connection = JSON.stringify({ servers: servers.join(","), login: null });
-    const program = join(import.meta.dirname!, "kafka/confluent_client.py");
-    const crowd = harness.startCommand(confluent!, program, "crowd", connection, "crowd", "50");
-    const { text } = await crowd.line("stdout", /^50 members: /, { patienceMs: PATIENCE_MS });
-    assertMatch(text, /^50 members: [\d.]+ s, 49 members: [\d.]+ s$/);
-  });
+withConfluent.test("a group of fifty members divides its partitions, and again when one leaves", async (harness) => {
+  const { cluster, servers } = await started(harness);
+  await cluster.createTopic("crowd", 50);
+  const connection = JSON.stringify({ servers: servers.join(","), login: null });
+  const program = join(import.meta.dirname!, "kafka/confluent_client.py");
+  const crowd = harness.startCommand(confluent!, program, "crowd", connection, "crowd", "50");
+  const { text } = await crowd.line("stdout", /^50 members: /, { patienceMs: PATIENCE_MS });
+  assertMatch(text, /^50 members: [\d.]+ s, 49 members: [\d.]+ s$/);
 });
 
 processes.test("kafkajs goes on where the group was, also while a broker and a manager are killed", async (harness) => {

@@ -3,126 +3,105 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { settled } from "../e2e/group_members.ts";
-import { eventually, type Harness, type Running, withHarness } from "../e2e/harness.ts";
+import { eventually, type Harness, type Running, skippedIf } from "../e2e/harness.ts";
 import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
 import { Connect } from "./kafka/connect.ts";
-import { findJavaPrograms } from "./kafka/java.ts";
-
-/** A Java program takes its time to start on a busy machine. */
-const START_MS = 240_000;
+import { answerOf, findJavaPrograms, START_MS } from "./kafka/java.ts";
 
 const java = await findJavaPrograms();
+const withJava = skippedIf(java === null);
 
 function start(harness: Harness, ...words: readonly string[]): Running {
   const [program, ...args] = [...java!, ...words];
   return harness.startCommand(program, ...args);
 }
 
-function test(name: string, run: (harness: Harness, cluster: QueueCluster) => Promise<void>): void {
-  const fn = () =>
-    withHarness(async (harness) => {
-      const cluster = await QueueCluster.started(harness);
-      await run(harness, cluster);
-    });
-  Deno.test({ name, ignore: java === null, fn });
-}
-
-test("Kafka Streams counts words and windows, and restores its state", async (harness, cluster) => {
-  const servers = cluster.brokers.map(({ address }) => address).join(",");
+withJava.test("Kafka Streams counts words and windows, and restores its state", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  const servers = cluster.brokerAddresses;
   const count = () => start(harness, "WordCount", servers, harness.temporaryDirectory());
-  const answer = async (program: Running, wanted: RegExp) => {
-    const ask = async () => {
-      await program.write("get a\n");
-      return program.lines("stdout").find((line) => wanted.test(line));
-    };
-    return await eventually(`${wanted} on standard output`, ask, START_MS);
-  };
   await cluster.createTopic("lines", 3);
   await cluster.createTopic("totals");
   await cluster.done(["produce", "lines"], "a b a\nb c\na\n");
   const first = count();
-  await answer(first, /^a 3 3 restored 0$/);
+  await answerOf(first, /^a 3 3 restored 0$/);
   await first.endInput();
   assertEquals(await first.status(START_MS), 0);
   await cluster.brokers[0].process.kill();
   await cluster.done(["produce", "lines"], "a c\na\n");
   const again = count();
-  await answer(again, /^a 5 5 restored [1-9]\d*$/);
+  await answerOf(again, /^a 5 5 restored [1-9]\d*$/);
   await again.endInput();
   assertEquals(await again.status(START_MS), 0);
 });
 
-test(
-  "Kafka Connect moves lines from file to file, and goes on after kill -9",
-  async (harness, cluster) => {
-    const servers = cluster.brokers.map(({ address }) => address).join(",");
-    const connect = new Connect(harness, java!, servers);
-    const lines = async (count: number) => {
-      await eventually(`${count} lines`, () => connect.arrived.length >= count, START_MS);
-      assertEquals(connect.arrived.sort(), numberedLines(0, count).sort());
-    };
-    const worker = connect.startWorker();
-    connect.add(numberedLines(0, 10));
-    await connect.addConnectors();
-    await lines(10);
-    await eventually("its offset", async () => {
-      return (await connect.ask("GET", "/source/offsets")).includes('"line":10');
-    }, START_MS);
-    await worker.kill();
-    await cluster.brokers[0].process.kill();
-    connect.add(numberedLines(10, 10));
-    connect.startWorker();
-    await lines(20);
-  },
-);
+withJava.test("Kafka Connect moves lines from file to file, and goes on after kill -9", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  const servers = cluster.brokerAddresses;
+  const connect = new Connect(harness, java!, servers);
+  const lines = async (count: number) => {
+    await eventually(`${count} lines`, () => connect.arrived.length >= count, START_MS);
+    assertEquals(connect.arrived.sort(), numberedLines(0, count).sort());
+  };
+  const worker = connect.startWorker();
+  connect.add(numberedLines(0, 10));
+  await connect.addConnectors();
+  await lines(10);
+  await eventually("its offset", async () => {
+    return (await connect.ask("GET", "/source/offsets")).includes('"line":10');
+  }, START_MS);
+  await worker.kill();
+  await cluster.brokers[0].process.kill();
+  connect.add(numberedLines(10, 10));
+  connect.startWorker();
+  await lines(20);
+});
 
-test(
-  "consumers have the servers divide partitions, while a broker is killed",
-  async (harness, cluster) => {
-    const servers = cluster.brokers.map(({ address }) => address).join(",");
-    const properties = join(harness.temporaryDirectory(), "consumer.properties");
-    const settings = ["group.protocol=consumer", "auto.offset.reset=earliest"];
-    Deno.writeTextFileSync(properties, settings.join("\n"));
-    const ofGroup = ["--bootstrap-server", servers, "--group", "g", "--command-config", properties];
-    const consume = () =>
-      start(
-        harness,
-        "org.apache.kafka.tools.consumer.ConsoleConsumer",
-        ...[...ofGroup, "--topic", "t"],
-      );
-    await cluster.createTopic("t", 6);
-    let sent = 0;
-    const produce = async () => {
-      const lines = Array.from({ length: 300 }, (_, at) => `${sent + at}\n`).join("");
-      await cluster.done(["produce", "t"], lines);
-      sent += 300;
-    };
-    const consumers = [consume(), consume()];
-    const seen = () => new Set(consumers.flatMap((one) => one.lines("stdout")));
-    const allSeen = () => eventually("every message", () => seen().size === sent, START_MS);
-    const shared = (count: number) =>
-      eventually(
-        `${count} members`,
-        () => settled(cluster, "g", count).catch(() => null),
-        START_MS,
-      );
-    await produce();
-    await shared(2);
-    await produce();
-    await allSeen();
-    const tool = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
-    const described = start(harness, tool, ...ofGroup, "--describe", "--state");
-    assertEquals(await described.status(START_MS), 0, described.text("stderr"));
-    assertMatch(described.text("stdout"), /uniform +Stable .*2/);
-    await cluster.brokers[0].process.kill();
-    await produce();
-    await allSeen();
-    consumers[0].signal("SIGTERM");
-    await consumers[0].status(START_MS);
-    await shared(1);
-    await produce();
-    await allSeen();
-    const lines = consumers.flatMap((one) => one.lines("stdout"));
-    assertEquals(lines.length, sent, "each message came once");
-  },
-);
+withJava.test("consumers have the servers divide partitions, while a broker is killed", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  const servers = cluster.brokerAddresses;
+  const properties = join(harness.temporaryDirectory(), "consumer.properties");
+  const settings = ["group.protocol=consumer", "auto.offset.reset=earliest"];
+  Deno.writeTextFileSync(properties, settings.join("\n"));
+  const ofGroup = ["--bootstrap-server", servers, "--group", "g", "--command-config", properties];
+  const consume = () =>
+    start(
+      harness,
+      "org.apache.kafka.tools.consumer.ConsoleConsumer",
+      ...[...ofGroup, "--topic", "t"],
+    );
+  await cluster.createTopic("t", 6);
+  let sent = 0;
+  const produce = async () => {
+    const lines = Array.from({ length: 300 }, (_, at) => `${sent + at}\n`).join("");
+    await cluster.done(["produce", "t"], lines);
+    sent += 300;
+  };
+  const consumers = [consume(), consume()];
+  const seen = () => new Set(consumers.flatMap((one) => one.lines("stdout")));
+  const allSeen = () => eventually("every message", () => seen().size === sent, START_MS);
+  const shared = (count: number) =>
+    eventually(
+      `${count} members`,
+      () => settled(cluster, "g", count).catch(() => null),
+      START_MS,
+    );
+  await produce();
+  await shared(2);
+  await produce();
+  await allSeen();
+  const tool = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
+  const described = start(harness, tool, ...ofGroup, "--describe", "--state");
+  assertEquals(await described.status(START_MS), 0, described.text("stderr"));
+  assertMatch(described.text("stdout"), /uniform +Stable .*2/);
+  await cluster.brokers[0].process.kill();
+  await produce();
+  await allSeen();
+  consumers[0].signal("SIGTERM");
+  await consumers[0].status(START_MS);
+  await shared(1);
+  await produce();
+  await allSeen();
+  const lines = consumers.flatMap((one) => one.lines("stdout"));
+  assertEquals(lines.length, sent, "each message came once");
+});

@@ -33,7 +33,7 @@ async function started(harness: Harness) {
   for (const right of ["produce", "consume"]) {
     await cluster.done(["grant", "shop", right, "orders", ...asRoot]);
   }
-  const servers = cluster.brokers.map(({ address }) => address).join(",");
+  const servers = cluster.brokerAddresses;
   return { cluster, servers, asRoot };
 }
 

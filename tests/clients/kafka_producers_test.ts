@@ -12,7 +12,7 @@ const MESSAGES = 100_000;
 /** A cluster, and the clients that this machine has. */
 async function started(harness: Harness) {
   const cluster = await QueueCluster.started(harness);
-  const servers = cluster.brokers.map(({ address }) => address).join(",");
+  const servers = cluster.brokerAddresses;
   return { cluster, clients: await kafkaClients(harness, { servers, login: null }) };
 }
 

@@ -32,7 +32,7 @@ async function secured(harness: Harness) {
 
 processes.test("Kafka clients log in over TLS with the token for clients, and so does mirror", async (harness) => {
   const { cluster, ca, clientToken, password } = await secured(harness);
-  const servers = cluster.brokers.map(({ address }) => address).join(",");
+  const servers = cluster.brokerAddresses;
   const login = { ca, user: "token", password };
   for (const [topic, client] of await kafkaClients(harness, { servers, login })) {
     const load = { topic, codec: "none", first: 0, count: 100, pauseMs: 0 };

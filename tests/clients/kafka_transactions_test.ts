@@ -3,30 +3,17 @@
 import { assert, assertEquals } from "@std/assert";
 import { walkSync } from "@std/fs";
 import { dirname, join } from "@std/path";
-import { eventually, type Harness, type Running, sleep, withHarness } from "../e2e/harness.ts";
+import { eventually, type Harness, type Running, skippedIf, sleep } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { findPython } from "../programs.ts";
-import { findJavaPrograms } from "./kafka/java.ts";
-
-/** A Java program takes its time to start on a busy machine. */
-const START_MS = 240_000;
+import { answerOf, findJavaPrograms, START_MS } from "./kafka/java.ts";
 
 const java = await findJavaPrograms();
+const withJava = skippedIf(java === null);
 const flink = await findJavaPrograms("flink");
 const python = findPython("confluent_kafka");
-
-function test(
-  name: string,
-  ignore: boolean,
-  run: (cluster: QueueCluster, harness: Harness) => Promise<void>,
-): void {
-  const fn = () =>
-    withHarness(async (harness) => {
-      const cluster = await QueueCluster.started(harness);
-      await run(cluster, harness);
-    });
-  Deno.test({ name, ignore, fn });
-}
+const withFlink = skippedIf(flink === null);
+const withPython = skippedIf(python === null);
 
 function startJava(harness: Harness, ...words: readonly string[]): Running {
   const [program, ...args] = [...java!, ...words];
@@ -49,10 +36,6 @@ function numberOf(checkpoint: string): number {
   return Number(checkpoint.split("-").at(-1));
 }
 
-function serversOf({ brokers }: QueueCluster): string {
-  return brokers.map(({ address }) => address).join(",");
-}
-
 async function killed(program: Running): Promise<void> {
   program.signal("SIGKILL");
   await program.status(START_MS);
@@ -67,7 +50,7 @@ async function moveAll(
   start: Mover,
   cluster: QueueCluster,
 ): Promise<number> {
-  const servers = serversOf(cluster);
+  const servers = cluster.brokerAddresses;
   await cluster.createTopic("from", 3);
   await cluster.createTopic("to", 3);
   let sent = 0;
@@ -95,82 +78,65 @@ async function moveAll(
   return sent;
 }
 
-test(
-  "Java moves messages exactly once while it and a broker are killed",
-  java === null,
-  async (cluster, harness) => {
-    const count = await moveAll((servers) => startJava(harness, "Mover", servers), cluster);
-    const reader = startJava(
-      harness,
-      "org.apache.kafka.tools.consumer.ConsoleConsumer",
-      ...["--bootstrap-server", serversOf(cluster), "--topic", "to", "--from-beginning"],
-      ...["--isolation-level", "read_committed"],
-    );
-    await eventually("all are read", () => reader.lines("stdout").length >= count, START_MS);
-    // Time for a message too many to show.
-    await sleep(2_000);
-    await killed(reader);
-    assertEquals(new Set(reader.lines("stdout")).size, count);
-    assertEquals(reader.lines("stdout").length, count);
-  },
-);
+withJava.test("Java moves messages exactly once while it and a broker are killed", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  const count = await moveAll((servers) => startJava(harness, "Mover", servers), cluster);
+  const reader = startJava(
+    harness,
+    "org.apache.kafka.tools.consumer.ConsoleConsumer",
+    ...["--bootstrap-server", cluster.brokerAddresses, "--topic", "to", "--from-beginning"],
+    ...["--isolation-level", "read_committed"],
+  );
+  await eventually("all are read", () => reader.lines("stdout").length >= count, START_MS);
+  // Time for a message too many to show.
+  await sleep(2_000);
+  await killed(reader);
+  assertEquals(new Set(reader.lines("stdout")).size, count);
+  assertEquals(reader.lines("stdout").length, count);
+});
 
-test(
-  "librdkafka moves messages exactly once while it and a broker are killed",
-  python === null,
-  async (cluster, harness) => {
-    const program = join(import.meta.dirname!, "kafka/confluent_client.py");
-    const words = (servers: string) => ["move", JSON.stringify({ servers, login: null })];
-    const start: Mover = (servers) => harness.startCommand(python!, program, ...words(servers));
-    await moveAll(start, cluster);
-  },
-);
+withPython.test("librdkafka moves messages exactly once while it and a broker are killed", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  const program = join(import.meta.dirname!, "kafka/confluent_client.py");
+  const words = (servers: string) => ["move", JSON.stringify({ servers, login: null })];
+  const start: Mover = (servers) => harness.startCommand(python!, program, ...words(servers));
+  await moveAll(start, cluster);
+});
 
-test(
-  "Flink moves messages exactly once while a task fails, and it and a broker are killed",
-  flink === null,
-  async (cluster, harness) => {
-    const checkpoints = harness.temporaryDirectory();
-    await moveAll((servers) => startFlink(harness, servers, checkpoints), cluster);
-  },
-);
+withFlink.test("Flink moves messages exactly once while a task fails, and it and a broker are killed", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  const checkpoints = harness.temporaryDirectory();
+  await moveAll((servers) => startFlink(harness, servers, checkpoints), cluster);
+});
 
-test(
-  "Kafka Streams counts each word once, though it and a broker are killed",
-  java === null,
-  async (cluster, harness) => {
-    const servers = serversOf(cluster);
-    const state = harness.temporaryDirectory();
-    const count = () => startJava(harness, "WordCount", servers, state, "exactly_once_v2");
-    const answer = (program: Running, wanted: RegExp) =>
-      eventually(`${wanted} on standard output`, async () => {
-        await program.write("get a\n");
-        return program.lines("stdout").find((line) => wanted.test(line));
-      }, START_MS);
-    await cluster.createTopic("lines", 3);
-    await cluster.createTopic("totals");
-    const produce = () => cluster.done(["produce", "lines"], "a b\n".repeat(500));
-    await produce();
-    const first = count();
-    await answer(first, /^a 500 500 /);
-    await produce();
-    await killed(first);
-    await cluster.brokers[0].process.kill();
-    await produce();
-    const second = count();
-    await answer(second, /^a 1500 1500 /);
-    const committed = async () =>
-      linesOf(await cluster.done(["consume", "totals", "--json"]))
-        .map((line) => JSON.parse(line))
-        .filter(({ key }) => key === "a")
-        .map(({ value }) => Number(value));
-    // It answers with what it has not committed, too.
-    await eventually("the last total", async () => (await committed()).includes(1_500), START_MS);
-    await second.endInput();
-    assertEquals(await second.status(START_MS), 0);
-    // What was counted and not committed is not there, so no total comes twice.
-    const totals = await committed();
-    assert(totals.every((total, at) => at === 0 || total > totals[at - 1]), totals.join());
-    assertEquals(totals.at(-1), 1_500);
-  },
-);
+withJava.test("Kafka Streams counts each word once, though it and a broker are killed", async (harness) => {
+  const cluster = await QueueCluster.started(harness);
+  const servers = cluster.brokerAddresses;
+  const state = harness.temporaryDirectory();
+  const count = () => startJava(harness, "WordCount", servers, state, "exactly_once_v2");
+  await cluster.createTopic("lines", 3);
+  await cluster.createTopic("totals");
+  const produce = () => cluster.done(["produce", "lines"], "a b\n".repeat(500));
+  await produce();
+  const first = count();
+  await answerOf(first, /^a 500 500 /);
+  await produce();
+  await killed(first);
+  await cluster.brokers[0].process.kill();
+  await produce();
+  const second = count();
+  await answerOf(second, /^a 1500 1500 /);
+  const committed = async () =>
+    linesOf(await cluster.done(["consume", "totals", "--json"]))
+      .map((line) => JSON.parse(line))
+      .filter(({ key }) => key === "a")
+      .map(({ value }) => Number(value));
+  // It answers with what it has not committed, too.
+  await eventually("the last total", async () => (await committed()).includes(1_500), START_MS);
+  await second.endInput();
+  assertEquals(await second.status(START_MS), 0);
+  // What was counted and not committed is not there, so no total comes twice.
+  const totals = await committed();
+  assert(totals.every((total, at) => at === 0 || total > totals[at - 1]), totals.join());
+  assertEquals(totals.at(-1), 1_500);
+});

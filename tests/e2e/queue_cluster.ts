@@ -66,6 +66,11 @@ export class QueueCluster {
     return [...this.managers, ...this.brokers];
   }
 
+  /** As Kafka's clients take them. */
+  get brokerAddresses(): string {
+    return this.brokers.map(({ address }) => address).join(",");
+  }
+
   addBroker(id: string, flags: readonly string[] = []): Server {
     const address = `127.0.0.1:${freePort()}`;
     const broker = this.launch("broker", id, address, ["--managers", this.bootstrap, ...flags]);

@@ -16,7 +16,7 @@ const text = asText(numberedLines(0, COUNT));
 const test = sharedCluster({ http: true });
 
 test("messages go from each Kafka client to trilog's and back", async ({ harness, cluster }) => {
-  const servers = cluster.brokers.map(({ address }) => address).join(",");
+  const servers = cluster.brokerAddresses;
   const clients = await kafkaClients(harness, { servers, login: null });
   const sent = numberedLines(0, COUNT).sort();
   for (const [topic, client] of clients) {

@@ -3,6 +3,7 @@
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { findProgram } from "../../programs.ts";
+import { eventually, type Running } from "../../e2e/harness.ts";
 
 /** By the directories of their sources: the last library that Maven fetches, and options of the machine. */
 const PROGRAMS = {
@@ -61,4 +62,15 @@ export async function findJavaPrograms(
   // Small heaps and quick starts: several of these run beside a cluster.
   const machine = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", ...options];
   return [java, ...machine, "-cp", `${place}/classes:${place}/*`];
+}
+
+/** A Java program takes its time to start on a busy machine. */
+export const START_MS = 240_000;
+
+/** Asks `WordCount` for the word `a` until it prints such a line. */
+export function answerOf(program: Running, wanted: RegExp): Promise<string> {
+  return eventually(`${wanted} on standard output`, async () => {
+    await program.write("get a\n");
+    return program.lines("stdout").find((line) => wanted.test(line));
+  }, START_MS);
 }

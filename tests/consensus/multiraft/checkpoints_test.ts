@@ -49,8 +49,7 @@ async function journaling(
   });
   cluster.segmentBytes = SEGMENT_BYTES;
   const [node] = cluster.nodes;
-  cluster.kill(node);
-  cluster.restart(node);
+  cluster.reboot([node]);
   await cluster.elected();
   return cluster;
 }
@@ -105,8 +104,7 @@ Deno.test("a crash at any moment of a checkpoint leaves the state that was there
     while (unfinished(node).length === 0) await write(cluster, at, at += 1);
     await cluster.run(forMs);
     moments[unfinished(node).length > 0 ? "unfinished" : "stored"] += 1;
-    cluster.kill(node, "power");
-    cluster.restart(node);
+    cluster.reboot([node], "power");
     await cluster.elected();
     await cluster.level();
     assertEquals(linesOf(cluster), [...Array(at).keys()].map(line));
@@ -172,8 +170,7 @@ Deno.test("a checkpoint that does not read back as written is dropped, and nothi
   node.disk.open = open;
   await write(cluster, 300, 600);
   await cluster.until("a sound one is stored", () => stored(cluster).length > 0);
-  cluster.kill(node);
-  cluster.restart(node);
+  cluster.reboot([node]);
   await cluster.elected();
   await cluster.level();
   assertEquals(linesOf(cluster), [...Array(600).keys()].map(line));
@@ -244,8 +241,7 @@ Deno.test("a state that its machine refuses is made from an older one and the lo
   const [node] = cluster.nodes;
   let at = 0;
   while (stored(cluster).length < 2) await write(cluster, at, at += 1);
-  cluster.kill(node);
-  cluster.restart(node);
+  cluster.reboot([node]);
   await cluster.elected();
   await cluster.level();
   assertEquals([refusals, linesOf(cluster)], [1, [...Array(at).keys()].map(line)]);

@@ -181,6 +181,29 @@ export class TestCluster extends VirtualTime {
     this.start(node);
   }
 
+  /** Kills these nodes, and starts them again. */
+  reboot(nodes: readonly Node[], kind: "kill" | "power" = "kill"): void {
+    for (const node of nodes) this.kill(node, kind);
+    for (const node of nodes) this.restart(node);
+  }
+
+  /** Cuts a node off from the others, both ways. */
+  isolate(node: Node, from: readonly Node[] = this.others(node)): void {
+    for (const { id } of from) {
+      this.network.cut(node.id, id);
+      this.network.cut(id, node.id);
+    }
+  }
+
+  others(...known: readonly Node[]): Node[] {
+    return this.nodes.filter((node) => !known.includes(node));
+  }
+
+  /** Proposes a text at a node, and waits until it is applied there. */
+  put(node: Node, text: string, group = "g") {
+    return this.settle(this.replica(node, group).propose(utf8(text)));
+  }
+
   replica(node: Node, group = "g"): Replica {
     return node.host.replica(group)!;
   }

@@ -51,7 +51,7 @@ async function put(cluster: TestCluster, node: Node, count = 1): Promise<unknown
 
 /** Waits until a node has ended with `diverged`, and gives the message. */
 async function stopped(cluster: TestCluster, node: Node, withinMs = 3_000): Promise<string> {
-  const untilMs = cluster.scheduler.nowMs + withinMs;
+  const untilMs = cluster.nowMs + withinMs;
   await cluster.scheduler.runUntil(untilMs, () => node.fatal !== null);
   const { fatal } = node;
   node.fatal = null;
@@ -65,7 +65,7 @@ Deno.test("a follower whose state has diverged stops and names the replicas that
   const { cluster, leader } = await newCluster();
   await put(cluster, leader);
   await cluster.level();
-  const [wrong, right] = cluster.nodes.filter((node) => node !== leader);
+  const [wrong, right] = cluster.others(leader);
   adder(cluster, wrong).sum += 1;
   await put(cluster, leader);
   const message = await stopped(cluster, wrong);
@@ -90,7 +90,7 @@ Deno.test("a leader whose state has diverged stops, and the others go on with th
 Deno.test("a busy group compares while it works, not only at its end", async () => {
   const { cluster, leader } = await newCluster();
   await cluster.level();
-  const [wrong] = cluster.nodes.filter((node) => node !== leader);
+  const [wrong] = cluster.others(leader);
   adder(cluster, wrong).sum += 1;
   let busy = true;
   const work = (async () => {
@@ -106,7 +106,7 @@ Deno.test("a replica that diverged as a follower answers no client when it is el
   await put(cluster, leader);
   await cluster.level();
   await cluster.run(3_000);
-  const [wrong] = cluster.nodes.filter((node) => node !== leader);
+  const [wrong] = cluster.others(leader);
   const sound = cluster.nodes.find((node) => node !== leader && node !== wrong)!;
   adder(cluster, wrong).sum += 1;
   cluster.replica(leader).transferLeadership(wrong.id);
@@ -125,7 +125,7 @@ Deno.test("a leader that one of two differs from answers no client until the thi
   const { cluster, leader } = await newCluster();
   await put(cluster, leader);
   await cluster.level();
-  const [wrong, third] = cluster.nodes.filter((node) => node !== leader);
+  const [wrong, third] = cluster.others(leader);
   cluster.kill(third);
   adder(cluster, wrong).sum += 1;
   await put(cluster, leader);
@@ -144,7 +144,7 @@ Deno.test("a leader that is deposed gives no answer that it held back", async ()
   const { cluster, leader } = await newCluster();
   await put(cluster, leader);
   await cluster.level();
-  const other = cluster.nodes.find((node) => node !== leader)!;
+  const [other] = cluster.others(leader);
   for (const node of cluster.nodes) {
     if (node !== leader && node !== other) cluster.kill(node);
   }
@@ -167,11 +167,11 @@ Deno.test("a new leader shows nothing of its state before that is confirmed", as
   const { cluster, leader } = await newCluster();
   await cluster.level();
   await cluster.until("its state is confirmed", () => cluster.replica(leader).divergence.mayShow);
-  const wrong = cluster.nodes.find((node) => node !== leader)!;
+  const [wrong] = cluster.others(leader);
   adder(cluster, wrong).sum += 1;
   cluster.replica(leader).transferLeadership(wrong.id);
   let shown = false;
-  await cluster.scheduler.runUntil(cluster.scheduler.nowMs + 3_000, () => {
+  await cluster.scheduler.runUntil(cluster.nowMs + 3_000, () => {
     shown ||= wrong.fatal === null && cluster.replica(wrong).divergence.mayShow;
     return wrong.fatal !== null;
   });
@@ -182,7 +182,7 @@ Deno.test("a new leader shows nothing of its state before that is confirmed", as
 Deno.test("where no majority agrees the leader stops and says so", async () => {
   const { cluster, leader } = await newCluster(2);
   await cluster.level();
-  const [other] = cluster.nodes.filter((node) => node !== leader);
+  const [other] = cluster.others(leader);
   adder(cluster, other).sum += 1;
   const answer = cluster.replica(leader).propose(new Uint8Array(1));
   answer.catch(() => {});
@@ -197,7 +197,7 @@ Deno.test("what was answered before the state was in doubt is not taken back, th
   for (const node of cluster.nodes) if (node !== leader) adder(cluster, node).sum += 1;
   assertEquals(await put(cluster, leader), 1);
   await cluster.scheduler.runUntil(
-    cluster.scheduler.nowMs + 3_000,
+    cluster.nowMs + 3_000,
     () => leader.fatal !== null || cluster.replica(leader).divergence.inDoubt,
   );
   const held = cluster.replica(leader).propose(new Uint8Array(1));
@@ -210,18 +210,14 @@ Deno.test("what was answered before the state was in doubt is not taken back, th
 Deno.test("replicas that restart, or restore a snapshot, agree with those that went on", async () => {
   const { cluster, leader } = await newCluster();
   cluster.segmentBytes = 2_048;
-  const behind = cluster.nodes.find((node) => node !== leader)!;
+  const [behind] = cluster.others(leader);
   cluster.kill(behind);
-  for (const node of cluster.running) {
-    cluster.kill(node);
-    cluster.restart(node);
-  }
+  cluster.reboot(cluster.running);
   await put(cluster, await cluster.elected(), 600);
   cluster.restart(behind);
   await cluster.level();
   for (const node of cluster.nodes) {
-    cluster.kill(node);
-    cluster.restart(node);
+    cluster.reboot([node]);
     await cluster.level();
     await put(cluster, await cluster.elected(), 10);
   }
@@ -264,7 +260,7 @@ Deno.test("a quiescent group sends no checksums", async () => {
 Deno.test("a follower with another state does not rest before a quorum has answered it", async () => {
   const { cluster, leader } = await newCluster(3, 200);
   await cluster.level();
-  const [wrong, right] = cluster.nodes.filter((node) => node !== leader);
+  const [wrong, right] = cluster.others(leader);
   cluster.network.cut(right.id, wrong.id);
   adder(cluster, wrong).sum += 1;
   await put(cluster, leader);
@@ -278,9 +274,8 @@ Deno.test("a follower that comes back with another state is found before its gro
   const { cluster, leader } = await newCluster();
   await put(cluster, leader);
   await cluster.run(3_000);
-  const wrong = cluster.nodes.find((node) => node !== leader)!;
-  cluster.kill(wrong);
-  cluster.restart(wrong);
+  const [wrong] = cluster.others(leader);
+  cluster.reboot([wrong]);
   await cluster.until("it has the log", () => cluster.replica(wrong).appliedIndex === 2);
   adder(cluster, wrong).sum += 1;
   await stopped(cluster, wrong);
@@ -294,7 +289,7 @@ function silence(cluster: TestCluster, nodes: readonly Node[]): void {
 Deno.test("a leader that no member confirms answers after a second, however quiet its group is", async () => {
   const { cluster, leader } = await newCluster(3, 200);
   await cluster.run(1_000);
-  const [next, other] = cluster.nodes.filter((node) => node !== leader);
+  const [next, other] = cluster.others(leader);
   silence(cluster, [leader, other]);
   cluster.replica(leader).transferLeadership(next.id);
   await cluster.until("it leads", () => cluster.replica(next).isLeader);
@@ -305,7 +300,7 @@ Deno.test("a leader that no member confirms answers after a second, however quie
 Deno.test("a dispute ends when the member that differs is gone and no other knows the question", async () => {
   const { cluster, leader } = await newCluster();
   await cluster.level();
-  const [wrong, silent] = cluster.nodes.filter((node) => node !== leader);
+  const [wrong, silent] = cluster.others(leader);
   silence(cluster, [silent]);
   adder(cluster, wrong).sum += 1;
   await put(cluster, leader);
@@ -326,7 +321,7 @@ async function withOneBehind(): Promise<{ cluster: TestCluster; leader: Node; ot
   const cluster = new TestCluster(3, ["g"], 1, options);
   const leader = await cluster.elected();
   await cluster.level();
-  const others = cluster.nodes.filter((node) => node !== leader);
+  const others = cluster.others(leader);
   cluster.kill(others[1]);
   await putLong(cluster, leader);
   await cluster.until(
@@ -393,7 +388,7 @@ Deno.test("a trim goes up to the last confirmed state, and on when members answe
   };
   const [first, wanted] = await trim();
   assertEquals(first, wanted);
-  const others = cluster.nodes.filter((node) => node !== leader);
+  const others = cluster.others(leader);
   const answers = others.map((node) => cluster.replica(node).divergence.take);
   silence(cluster, others);
   const [still, later] = await trim();
@@ -407,7 +402,7 @@ async function trimsWhenFull(followers: number, commandBytes: number): Promise<v
   const options = { newMachine: () => new Adder(), segmentBytes: 5 * commandBytes };
   const cluster = new TestCluster(3, ["g"], 1, { ...options, compaction: "manual" });
   const leader = await cluster.elected();
-  const full = cluster.nodes.filter((node) => node !== leader).slice(0, followers);
+  const full = cluster.others(leader).slice(0, followers);
   for (let count = 0; count < 40; count += 1) {
     if (count === 30) { for (const node of full) node.disk.fill(0); }
     cluster.replica(leader).propose(new Uint8Array(commandBytes)).catch(() => {});
@@ -436,8 +431,7 @@ Deno.test("a trim that waited when the process ended is asked about again with t
   await cluster.level();
   for (const node of cluster.nodes) {
     assertEquals(cluster.replica(node).store.firstIndex(), 1);
-    cluster.kill(node);
-    cluster.restart(node);
+    cluster.reboot([node]);
   }
   await putLong(cluster, await cluster.elected());
   await cluster.until(
@@ -460,7 +454,7 @@ Deno.test("a trim of each of five replicas waits for a quorum that has the state
 Deno.test("two replicas that differ wait for the third however long it is away", async () => {
   const { cluster, leader } = await newCluster();
   await cluster.level();
-  const [wrong, third] = cluster.nodes.filter((node) => node !== leader);
+  const [wrong, third] = cluster.others(leader);
   cluster.kill(third);
   adder(cluster, wrong).sum += 1;
   await put(cluster, leader);
@@ -475,7 +469,7 @@ Deno.test("two replicas that differ wait for the third however long it is away",
 Deno.test("a leader that was stopped hears what the others have answered before it judges itself", async () => {
   const { cluster, leader } = await newCluster();
   await cluster.level();
-  const [wrong, late] = cluster.nodes.filter((node) => node !== leader);
+  const [wrong, late] = cluster.others(leader);
   late.process.pause();
   adder(cluster, wrong).sum += 1;
   await put(cluster, leader);

@@ -10,7 +10,7 @@ async function quietCluster(seed = 1, quiesceAfterMs = 1_000): Promise<TestClust
   const cluster = new TestCluster(3, GROUPS, seed, { quiesceAfterMs });
   for (const group of GROUPS) {
     const leader = await cluster.elected(group);
-    await cluster.settle(cluster.replica(leader, group).propose(utf8("first")));
+    await cluster.put(leader, "first", group);
   }
   await cluster.until(
     "all groups rest",
@@ -49,7 +49,7 @@ Deno.test("no term begins while groups rest", async () => {
 Deno.test("a command wakes its group and no other", async () => {
   const cluster = await quietCluster();
   const leader = cluster.leader("g3")!;
-  await cluster.settle(cluster.replica(leader, "g3").propose(utf8("second")));
+  await cluster.put(leader, "second", "g3");
   for (const group of GROUPS.filter((name) => name !== "g3")) {
     assert(cluster.nodes.every((node) => cluster.replica(node, group).quiescent), group);
   }
@@ -64,7 +64,7 @@ Deno.test("when a process dies the groups that rested under it elect new leaders
     const led = GROUPS.filter((group) => cluster.leader(group) === victim);
     if (silently) victim.process.pause();
     else cluster.kill(victim);
-    const others = cluster.nodes.filter((node) => node !== victim);
+    const others = cluster.others(victim);
     const leads = (node: Node, group: string) => cluster.replica(node, group).isLeader;
     await cluster.until(
       "all groups are led by others",
@@ -78,10 +78,7 @@ Deno.test("when a process dies the groups that rested under it elect new leaders
 Deno.test("a leader cut off while its groups rest steps down in all of them", async () => {
   const cluster = await quietCluster();
   const victim = cluster.leader("g0")!;
-  for (const node of cluster.nodes.filter((other) => other !== victim)) {
-    cluster.network.cut(victim.id, node.id);
-    cluster.network.cut(node.id, victim.id);
-  }
+  cluster.isolate(victim);
   await cluster.until(
     "it leads nothing",
     () => GROUPS.every((group) => !cluster.replica(victim, group).isLeader),
@@ -117,7 +114,7 @@ Deno.test("with lost, repeated and reordered frames quiescent groups stay availa
     cluster.network.setOptions(perfectLink);
     for (const group of GROUPS) {
       const leader = await cluster.elected(group);
-      await cluster.settle(cluster.replica(leader, group).propose(utf8("second")));
+      await cluster.put(leader, "second", group);
     }
     await cluster.until("all rest", () => everyReplica(cluster, (replica) => replica.quiescent));
     assert(
@@ -131,12 +128,12 @@ Deno.test("a leader whose follower has no replica any more wakes its other group
   const leader = cluster.leader("g0")!;
   const led = GROUPS.filter((group) => cluster.leader(group) === leader);
   assert(led.length > 1);
-  const follower = cluster.nodes.find((node) => node !== leader)!;
+  const [follower] = cluster.others(leader);
   // The group ends there for good, and the leader is not notified.
   follower.host.close("g0", true);
   const other = cluster.replica(leader, led[1]);
   const wakings = new Set([other.awakeSinceMs]);
-  const untilMs = cluster.scheduler.nowMs + 1_000;
+  const untilMs = cluster.nowMs + 1_000;
   await cluster.scheduler.runUntil(untilMs, () => {
     wakings.add(other.awakeSinceMs);
     return false;

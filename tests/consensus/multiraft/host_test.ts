@@ -10,7 +10,7 @@ import { type Node, TestCluster } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";
 
 async function put(cluster: TestCluster, node: Node, text: string, group = "g"): Promise<string> {
-  const applied = await cluster.settle(cluster.replica(node, group).propose(utf8(text)));
+  const applied = await cluster.put(node, text, group);
   return answerText(applied.answer);
 }
 
@@ -57,7 +57,7 @@ Deno.test("a follower refuses a command and names the leader's address", async (
 Deno.test("a command of a leader that is deposed within the turn in which it was elected has an end", async () => {
   const cluster = new TestCluster(3);
   const leader = await cluster.elected();
-  const [node, third] = cluster.nodes.filter((other) => other !== leader);
+  const [node, third] = cluster.others(leader);
   await cluster.level();
   // With it the node would campaign again soon.
   cluster.network.announcesEnds = false;
@@ -115,8 +115,7 @@ Deno.test("after kill -9 of everything at once nothing acknowledged is missing",
   let leader = await cluster.elected();
   for (let round = 0; round < 5; round += 1) {
     for (let at = 0; at < 10; at += 1) await put(cluster, leader, `${round}.${at}`);
-    for (const node of cluster.nodes) cluster.kill(node, "power");
-    for (const node of cluster.nodes) cluster.restart(node);
+    cluster.reboot(cluster.nodes, "power");
     leader = await cluster.elected();
     await cluster.level();
     for (const node of cluster.nodes) {
@@ -129,14 +128,10 @@ Deno.test("after kill -9 of everything at once nothing acknowledged is missing",
 Deno.test("a leader cut off answers what it had accepted with an unknown outcome", async () => {
   const cluster = new TestCluster(3);
   const leader = await cluster.elected();
-  for (const node of cluster.nodes) {
-    if (node === leader) continue;
-    cluster.network.cut(leader.id, node.id);
-    cluster.network.cut(node.id, leader.id);
-  }
+  cluster.isolate(leader);
   const doomed = cluster.replica(leader).propose(utf8("doomed"));
   await rejectsWith("outcome_unknown", () => cluster.settle(doomed));
-  const others = () => cluster.nodes.filter((node) => node !== leader);
+  const others = () => cluster.others(leader);
   const next = () => others().find((node) => cluster.replica(node).isLeader);
   await cluster.until("another leads", () => next() !== undefined);
   assertEquals(await put(cluster, next()!, "kept"), "1");
@@ -149,11 +144,11 @@ Deno.test("a killed leader is replaced within a few heartbeats by the unreachabl
   const cluster = new TestCluster(3);
   const leader = await cluster.elected();
   await put(cluster, leader, "a");
-  const diedAtMs = cluster.scheduler.nowMs;
+  const diedAtMs = cluster.nowMs;
   cluster.kill(leader);
   const next = await cluster.elected();
   assert(next !== leader);
-  const tookMs = cluster.scheduler.nowMs - diedAtMs;
+  const tookMs = cluster.nowMs - diedAtMs;
   assert(tookMs < 300, `failover took ${tookMs} ms`);
 });
 
@@ -170,12 +165,7 @@ Deno.test("a follower that missed little catches up from the log", async () => {
 });
 
 Deno.test("a follower that missed more than the log holds is sent a snapshot", async () => {
-  const cluster = new TestCluster(3);
-  cluster.segmentBytes = 4_096;
-  for (const node of cluster.nodes) {
-    cluster.kill(node);
-    cluster.restart(node);
-  }
+  const cluster = new TestCluster(3, ["g"], 1, { segmentBytes: 4_096 });
   const leader = await cluster.elected();
   const late = follower(cluster);
   cluster.kill(late);
@@ -186,19 +176,13 @@ Deno.test("a follower that missed more than the log holds is sent a snapshot", a
   await cluster.level();
   assertEquals(cluster.machine(late).applied, 100);
   assert(cluster.replica(late).store.firstIndex() > 1, "it started from the snapshot");
-  cluster.kill(late, "power");
-  cluster.restart(late);
+  cluster.reboot([late], "power");
   await cluster.level();
   assertEquals(cluster.machine(late).applied, 100);
 });
 
 Deno.test("a snapshot transfer survives loss and goes on where it stopped", async () => {
-  const cluster = new TestCluster(3, ["g"], 3);
-  cluster.segmentBytes = 64 * 1024;
-  for (const node of cluster.nodes) {
-    cluster.kill(node);
-    cluster.restart(node);
-  }
+  const cluster = new TestCluster(3, ["g"], 3, { segmentBytes: 64 * 1024 });
   const leader = await cluster.elected();
   const late = follower(cluster);
   cluster.kill(late);
@@ -238,16 +222,16 @@ Deno.test("handing leadership over leaves no gap", async () => {
   const leader = await cluster.elected();
   await put(cluster, leader, "a");
   await cluster.level();
-  const [first, next] = cluster.nodes.filter((node) => node !== leader).map(({ id }) => id);
+  const [first, next] = cluster.others(leader).map(({ id }) => id);
   assertEquals(handOverLeaderships(leader.host.replicas(), () => false), []);
   const begun = handOverLeaderships(leader.host.replicas(), (id) => id !== first);
   assertEquals(begun.map(({ to }) => to), [next], "a voter that is gone gets none");
-  const startMs = cluster.scheduler.nowMs;
+  const startMs = cluster.nowMs;
   await cluster.until("another leads", () => {
     const now = cluster.leader();
     return now !== undefined && now !== leader;
   });
-  assert(cluster.scheduler.nowMs - startMs < 100);
+  assert(cluster.nowMs - startMs < 100);
 });
 
 Deno.test("no leadership is handed to a process that hangs while another voter answers", async () => {
@@ -255,7 +239,7 @@ Deno.test("no leadership is handed to a process that hangs while another voter a
   const leader = await cluster.elected();
   await put(cluster, leader, "a");
   await cluster.level();
-  const others = cluster.nodes.filter((node) => node !== leader);
+  const others = cluster.others(leader);
   for (const hung of others) {
     cluster.network.cut(hung.id, leader.id);
     await cluster.run(200);
@@ -294,7 +278,7 @@ Deno.test("where entries wait for room at a majority a leader comes with the roo
   const cluster = new TestCluster(3);
   const leader = await cluster.elected();
   await put(cluster, leader, "a");
-  const others = cluster.nodes.filter((node) => node !== leader);
+  const others = cluster.others(leader);
   for (const { disk } of others) disk.fill(0);
   cluster.replica(leader).propose(utf8("z".repeat(3_000))).catch(() => {});
   await cluster.until("both wait", () => others.every((node) => cluster.replica(node).diskFull));
@@ -343,8 +327,7 @@ Deno.test("a sync that finds its file in use, and no descriptor, follows in the 
     };
     return file;
   };
-  cluster.kill(node);
-  cluster.restart(node);
+  cluster.reboot([node]);
   await cluster.elected();
   isOut = true;
   for (const value of ["a", "b", "c"]) await put(cluster, node, value);

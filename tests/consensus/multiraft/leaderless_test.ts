@@ -11,7 +11,7 @@ async function oneGroupEach(seed = 1): Promise<TestCluster> {
   for (const [at, group] of GROUPS.entries()) {
     const wanted = cluster.nodes[at];
     const leader = await cluster.elected(group);
-    await cluster.settle(cluster.replica(leader, group).propose(utf8("first")));
+    await cluster.put(leader, "first", group);
     if (leader !== wanted) cluster.replica(leader, group).transferLeadership(wanted.id);
     await cluster.until(`${wanted.id} leads ${group}`, () => leads(cluster, wanted, group));
   }
@@ -35,7 +35,7 @@ function leads(cluster: TestCluster, node: Node, group: string): boolean {
 
 /** Closes a replica at a moment at which no frame leaves its process. */
 async function closeInSilence(cluster: TestCluster, node: Node, group: string): Promise<void> {
-  const others = cluster.nodes.filter((other) => other !== node);
+  const others = cluster.others(node);
   for (const { id } of others) cluster.network.cut(node.id, id);
   node.host.close(group);
   await cluster.run(1);
@@ -50,7 +50,7 @@ async function electsAnother(cluster: TestCluster, former: Node, group = "g0"): 
     3_000,
   );
   const leader = others.find((node) => leads(cluster, node, group))!;
-  await cluster.settle(cluster.replica(leader, group).propose(utf8("second")));
+  await cluster.put(leader, "second", group);
 }
 
 function othersKeptTheirLeaders(cluster: TestCluster): void {
@@ -61,10 +61,10 @@ Deno.test("followers of a quiescent group hear at once that their leader's repli
   const cluster = await oneGroupEach();
   const [former] = cluster.nodes;
   const terms = cluster.nodes.map((node) => cluster.replica(node, "g1").raft.term);
-  const closedAtMs = cluster.scheduler.nowMs;
+  const closedAtMs = cluster.nowMs;
   former.host.close("g0");
   await electsAnother(cluster, former);
-  assert(cluster.scheduler.nowMs - closedAtMs < 150, "no election timeout is waited for");
+  assert(cluster.nowMs - closedAtMs < 150, "no election timeout is waited for");
   othersKeptTheirLeaders(cluster);
   assertEquals(cluster.nodes.map((node) => cluster.replica(node, "g1").raft.term), terms);
 });
@@ -138,13 +138,13 @@ Deno.test("a group does not rest on a follower whose replica is gone, and wakes 
     assert(!cluster.replica(leader, "g0").quiescent, "it stays awake");
     assert(leads(cluster, leader, "g0"), "a majority is left");
     assertEquals(wakes(), 0);
-    await cluster.settle(cluster.replica(leader, "g0").propose(utf8("second")));
+    await cluster.put(leader, "second", "g0");
   }
 });
 
 /** How often replicas of a group were seen to wake since the call, looked at every tick. */
 function countWakes(cluster: TestCluster, group: string): () => number {
-  const since = cluster.scheduler.nowMs;
+  const since = cluster.nowMs;
   return () =>
     cluster.running.filter((node) => cluster.replica(node, group).awakeSinceMs > since).length;
 }
@@ -152,7 +152,7 @@ function countWakes(cluster: TestCluster, group: string): () => number {
 Deno.test("a process without the group answers a request for rest", async () => {
   const cluster = await oneGroupEach();
   const [leader, follower] = cluster.nodes;
-  await cluster.settle(cluster.replica(leader, "g0").propose(utf8("second")));
+  await cluster.put(leader, "second", "g0");
   await cluster.level("g0");
   await closeInSilence(cluster, follower, "g0");
   await cluster.run(3_000);
@@ -184,7 +184,7 @@ Deno.test("a request for rest that one follower misses leaves the group with a l
   for (let seed = 1; seed <= 5; seed += 1) {
     const cluster = await oneGroupEach(seed);
     const [leader, follower] = cluster.nodes;
-    await cluster.settle(cluster.replica(leader, "g0").propose(utf8("second")));
+    await cluster.put(leader, "second", "g0");
     const restsSoonMs = cluster.quiesceAfterMs - 30;
     await cluster.run(restsSoonMs);
     cluster.network.cut(leader.id, follower.id);
@@ -192,7 +192,7 @@ Deno.test("a request for rest that one follower misses leaves the group with a l
     cluster.network.heal();
     await allRest(cluster);
     assert(leads(cluster, leader, "g0"), "the leader stays");
-    await cluster.settle(cluster.replica(leader, "g0").propose(utf8("third")));
+    await cluster.put(leader, "third", "g0");
   }
 });
 
@@ -200,7 +200,7 @@ Deno.test("a leader that asks a process without the replica to be quiescent lear
   const cluster = new TestCluster(3);
   const leader = await cluster.elected();
   await cluster.level();
-  const follower = cluster.nodes.find((node) => node !== leader)!;
+  const [follower] = cluster.others(leader);
   const stateOf = () =>
     cluster.replica(leader).status().progress.find(({ id }) => id === follower.id)!.state;
   assertEquals(stateOf(), "replicate");

@@ -26,22 +26,10 @@ function serviceOf(cluster: TestCluster, node: Node): GroupService {
   });
 }
 
-async function write(cluster: TestCluster, node: Node, text: string): Promise<void> {
-  await cluster.settle(cluster.replica(node).propose(utf8(text)));
-}
-
 /** The registers' machines answer any question with their value. */
 async function read(cluster: TestCluster, node: Node, deadlineMs = 4_000): Promise<string> {
   const answer = serviceOf(cluster, node).query(NOTHING, false, deadlineMs);
   return answerText(await cluster.settle(answer));
-}
-
-function cutOff(cluster: TestCluster, node: Node): void {
-  for (const { id } of cluster.nodes) {
-    if (id === node.id) continue;
-    cluster.network.cut(node.id, id);
-    cluster.network.cut(id, node.id);
-  }
 }
 
 async function electedBut(cluster: TestCluster, old: Node): Promise<Node> {
@@ -55,15 +43,15 @@ async function electedBut(cluster: TestCluster, old: Node): Promise<Node> {
 Deno.test("a read under a lease costs no message and no time", async () => {
   const cluster = leasedCluster();
   const leader = await cluster.elected();
-  await write(cluster, leader, "blue");
+  await cluster.put(leader, "blue");
   await cluster.run(20);
   const service = serviceOf(cluster, leader);
   const sent = () => cluster.nodes.reduce((sum, node) => sum + node.framesSent, 0);
-  const before = { sent: sent(), nowMs: cluster.scheduler.nowMs };
+  const before = { sent: sent(), nowMs: cluster.nowMs };
   for (let at = 0; at < 1_000; at += 1) {
     assertEquals(answerText(await cluster.settle(service.query(NOTHING))), "blue");
   }
-  assertEquals({ sent: sent(), nowMs: cluster.scheduler.nowMs }, before);
+  assertEquals({ sent: sent(), nowMs: cluster.nowMs }, before);
   // Heartbeats go on as they would without a single read.
   await cluster.run(1_000);
   const idle = sent() - before.sent;
@@ -78,9 +66,9 @@ Deno.test("a read under a lease costs no message and no time", async () => {
 Deno.test("a follower names the leader and answers nothing", async () => {
   const cluster = leasedCluster();
   const leader = await cluster.elected();
-  await write(cluster, leader, "blue");
+  await cluster.put(leader, "blue");
   await cluster.level();
-  for (const node of cluster.nodes.filter((other) => other !== leader)) {
+  for (const node of cluster.others(leader)) {
     const service = serviceOf(cluster, node);
     const error = await assertRejects(() => cluster.settle(service.query(NOTHING)), TrilogError);
     assertEquals([error.code, error.leader], ["not_leader", `${leader.id}:1`]);
@@ -95,13 +83,13 @@ Deno.test("a follower names the leader and answers nothing", async () => {
 Deno.test("a leader that is cut off answers until its lease is over, then says unavailable", async () => {
   const cluster = leasedCluster();
   const leader = await cluster.elected();
-  await write(cluster, leader, "blue");
+  await cluster.put(leader, "blue");
   await cluster.run(500);
-  cutOff(cluster, leader);
-  const cutMs = cluster.scheduler.nowMs;
+  cluster.isolate(leader);
+  const cutMs = cluster.nowMs;
   assertEquals(await read(cluster, leader), "blue");
   await cluster.until("the lease is over", () => !cluster.replica(leader).mayAnswerAlone);
-  assert(cluster.scheduler.nowMs - cutMs <= LEASE.leaseMs, "the lease counts from the sending");
+  assert(cluster.nowMs - cutMs <= LEASE.leaseMs, "the lease counts from the sending");
   await rejectsWith("unavailable", () => read(cluster, leader, 100));
   await cluster.until("it steps down", () => !cluster.replica(leader).isLeader);
 });
@@ -110,15 +98,15 @@ Deno.test("a leader paused for twice the timeout never answers with an old value
   for (let seed = 1; seed <= 10; seed += 1) {
     const cluster = leasedCluster(3, seed);
     const old = await cluster.elected();
-    await write(cluster, old, "old");
+    await cluster.put(old, "old");
     const service = serviceOf(cluster, old);
     await cluster.run(100);
     old.process.pause();
-    const pausedMs = cluster.scheduler.nowMs;
+    const pausedMs = cluster.nowMs;
     const next = await electedBut(cluster, old);
-    await write(cluster, next, "new");
+    await cluster.put(next, "new");
     await cluster.run(
-      Math.max(0, 2 * TIMING.electionTimeoutMs + pausedMs - cluster.scheduler.nowMs),
+      Math.max(0, 2 * TIMING.electionTimeoutMs + pausedMs - cluster.nowMs),
     );
     assert(cluster.replica(old).isLeader, "it does not know better yet");
     old.process.resume();
@@ -134,14 +122,14 @@ Deno.test("a jump of the wall clock neither lengthens nor shortens a lease", asy
   for (const jumpMs of [-3_600_000, 3_600_000]) {
     const cluster = leasedCluster();
     const leader = await cluster.elected();
-    await write(cluster, leader, "old");
+    await cluster.put(leader, "old");
     await cluster.run(100);
     leader.clock.jumpWall(jumpMs);
     assertEquals(await read(cluster, leader), "old");
-    cutOff(cluster, leader);
+    cluster.isolate(leader);
     const next = await electedBut(cluster, leader);
     assert(!cluster.replica(leader).mayAnswerAlone);
-    await write(cluster, next, "new");
+    await cluster.put(next, "new");
     await rejectsWith("unavailable", () => read(cluster, leader, 100));
   }
 });
@@ -150,9 +138,9 @@ Deno.test("nothing is committed anywhere while an old leader may still answer al
   for (let seed = 1; seed <= 10; seed += 1) {
     const cluster = leasedCluster(5, seed);
     const old = await cluster.elected();
-    await write(cluster, old, "old");
+    await cluster.put(old, "old");
     await cluster.run(100);
-    cutOff(cluster, old);
+    cluster.isolate(old);
     // The others hear of it at once, so that their election comes before the lease is over.
     for (const node of cluster.nodes) {
       if (node === old) continue;
@@ -176,28 +164,27 @@ Deno.test("nothing is committed anywhere while an old leader may still answer al
 Deno.test("after a restart a node waits for the longest lease that it may have forgotten", async () => {
   const cluster = leasedCluster();
   await cluster.elected();
-  for (const node of cluster.nodes) cluster.kill(node);
-  for (const node of cluster.nodes) cluster.restart(node);
-  const startedMs = cluster.scheduler.nowMs;
+  cluster.reboot(cluster.nodes);
+  const startedMs = cluster.nowMs;
   const leader = await cluster.elected();
   assert(cluster.replica(leader).isLeader);
-  assert(cluster.scheduler.nowMs - startedMs >= LEASE.leaseMs);
+  assert(cluster.nowMs - startedMs >= LEASE.leaseMs);
 });
 
 Deno.test("a leader without a lease asks a quorum, and answers nothing where none hears it", async () => {
   const cluster = new TestCluster(3);
   const leader = await cluster.elected();
-  await write(cluster, leader, "old");
+  await cluster.put(leader, "old");
   assertEquals(cluster.replica(leader).mayAnswerAlone, false);
   assertEquals(await read(cluster, leader), "old");
-  cutOff(cluster, leader);
+  cluster.isolate(leader);
   await rejectsWith("unavailable", () => read(cluster, leader, 100));
 });
 
 Deno.test("what is committed and not yet applied keeps the leader from answering", async () => {
   const cluster = leasedCluster();
   const leader = await cluster.elected();
-  await write(cluster, leader, "old");
+  await cluster.put(leader, "old");
   const replica = cluster.replica(leader);
   const writing = replica.propose(utf8("new"));
   await cluster.until("it is committed", () => replica.raft.commitIndex > replica.appliedIndex);

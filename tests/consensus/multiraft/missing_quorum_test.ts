@@ -4,7 +4,7 @@ import { TestCluster } from "./cluster.ts";
 Deno.test("a group without a majority names the members that are missing, and none once they are back", async () => {
   const cluster = new TestCluster(3);
   const leader = await cluster.elected();
-  const others = cluster.nodes.filter((node) => node !== leader);
+  const others = cluster.others(leader);
   assertEquals(cluster.replica(leader).missingQuorum(), null);
   for (const node of others) cluster.kill(node);
   await cluster.run(14_000);

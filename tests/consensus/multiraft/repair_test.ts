@@ -28,23 +28,14 @@ function rot(node: Node, bytes: number): void {
 
 /** A cluster with several segments whose third node lacks most of them; caches are empty. */
 async function lagging(): Promise<{ cluster: TestCluster; third: Node; leader: Node }> {
-  const cluster = new TestCluster(3);
-  cluster.segmentBytes = 8 * 1024;
-  cluster.compaction = "manual";
+  const cluster = new TestCluster(3, ["g"], 1, { segmentBytes: 8 * 1024, compaction: "manual" });
   const first = await cluster.elected();
-  const third = cluster.nodes.find((node) => node !== first)!;
+  const [third] = cluster.others(first);
   cluster.kill(third);
   await put(cluster, 200);
   await cluster.level();
-  for (const node of cluster.running) {
-    cluster.kill(node);
-    cluster.restart(node);
-  }
+  cluster.reboot(cluster.running);
   return { cluster, third, leader: await cluster.elected() };
-}
-
-function other(cluster: TestCluster, ...known: Node[]): Node {
-  return cluster.nodes.find((node) => !known.includes(node))!;
 }
 
 /** Whether every entry of a node's log can be read. */
@@ -76,8 +67,7 @@ Deno.test("a leader that meets rot while another catches up repairs it and goes 
       true,
     ]);
     // The new segment is durable.
-    cluster.kill(leader, "power");
-    cluster.restart(leader);
+    cluster.reboot([leader], "power");
     await cluster.level();
     assertEquals(isWhole(cluster, leader), true);
   }
@@ -85,7 +75,7 @@ Deno.test("a leader that meets rot while another catches up repairs it and goes 
 
 Deno.test("a follower repairs what it cannot read for a client, from its leader", async () => {
   const { cluster, third, leader } = await lagging();
-  const follower = other(cluster, third, leader);
+  const [follower] = cluster.others(third, leader);
   rot(follower, 500);
   const replica = cluster.replica(follower);
   const all = () => {
@@ -98,11 +88,10 @@ Deno.test("a follower repairs what it cannot read for a client, from its leader"
 
 Deno.test("rot that only a silent member could mend waits for it, and serves what is whole", async () => {
   const { cluster, third, leader } = await lagging();
-  const second = other(cluster, third, leader);
+  const [second] = cluster.others(third, leader);
   cluster.restart(third);
   rot(leader, 100);
-  cluster.network.cut(second.id, leader.id);
-  cluster.network.cut(leader.id, second.id);
+  cluster.isolate(leader, [second]);
   await cluster.until("the repair begins", () => cluster.replica(leader).repair.underWay);
   const { firstIndex } = cluster.replica(leader).status();
   assertEquals(cluster.replica(leader).readCommitted(firstIndex, 100).length > 0, true);
@@ -119,7 +108,7 @@ Deno.test("rot that only a silent member could mend waits for it, and serves wha
 async function rottenLeader() {
   const cluster = new TestCluster(5, ["g"], 1, { segmentBytes: 8 * 1024, compaction: "manual" });
   const leader = await cluster.elected();
-  const [trimmed, lost, ...behind] = cluster.nodes.filter((node) => node !== leader);
+  const [trimmed, lost, ...behind] = cluster.others(leader);
   for (const node of behind) cluster.kill(node);
   await put(cluster, 200);
   const { checkpoints, store } = cluster.replica(trimmed);
@@ -181,7 +170,7 @@ Deno.test("rot of which no member has a copy ends the replica", async () => {
     }
   }
   const ended = () => nodes.some(({ fatal }) => fatal !== null);
-  assert(await cluster.scheduler.runUntil(cluster.scheduler.nowMs + 10_000, ended));
+  assert(await cluster.scheduler.runUntil(cluster.nowMs + 10_000, ended));
   for (const { fatal } of nodes) {
     if (fatal !== null) assertEquals((fatal as TrilogError).code, "corrupt");
   }
@@ -204,9 +193,7 @@ Deno.test("rot of which no member has a copy ends no replica that has a later st
 });
 
 Deno.test("rot in a closed segment that nothing asks for is found and repaired in the background", async () => {
-  const cluster = new TestCluster(3);
-  cluster.segmentBytes = 8 * 1024;
-  cluster.compaction = "manual";
+  const cluster = new TestCluster(3, ["g"], 1, { segmentBytes: 8 * 1024, compaction: "manual" });
   await put(cluster, 200);
   await cluster.level();
   // The pass after the start may be over: each node's next one begins with its next start.
@@ -221,9 +208,7 @@ Deno.test("rot in a closed segment that nothing asks for is found and repaired i
 });
 
 Deno.test("a lone replica reports rot in its closed segments and goes on", async () => {
-  const cluster = new TestCluster(1);
-  cluster.segmentBytes = 8 * 1024;
-  cluster.compaction = "manual";
+  const cluster = new TestCluster(1, ["g"], 1, { segmentBytes: 8 * 1024, compaction: "manual" });
   await put(cluster, 200);
   const [node] = cluster.nodes;
   cluster.kill(node);
@@ -240,8 +225,7 @@ async function lone(compaction: Compaction) {
   const cluster = new TestCluster(1, ["g"], 1, { segmentBytes: 8 * 1024, compaction });
   const [node] = cluster.nodes;
   await put(cluster, 200);
-  cluster.kill(node);
-  cluster.restart(node);
+  cluster.reboot([node]);
   await cluster.elected();
   return { cluster, node };
 }
@@ -277,12 +261,9 @@ Deno.test("a lone voter whose oldest state has rotted gives a learner a later on
 
 Deno.test("entries of another term mend nothing", async () => {
   const { cluster, third, leader } = await lagging();
-  const follower = other(cluster, third, leader);
+  const [follower] = cluster.others(third, leader);
   rot(follower, 500);
-  for (const node of [third, leader]) {
-    cluster.network.cut(follower.id, node.id);
-    cluster.network.cut(node.id, follower.id);
-  }
+  cluster.isolate(follower);
   const { repair, appliedIndex, store } = cluster.replica(follower);
   for (let from = 1; from <= appliedIndex && !repair.underWay; from += 1) repair.read(from, 1);
   await cluster.until("the damage is located", () => repair["damage"] !== null);
@@ -300,7 +281,7 @@ Deno.test("a repair that has no room to close the newest segment waits for it", 
   await put(cluster, 30);
   await cluster.level();
   const leader = await cluster.elected();
-  const follower = other(cluster, leader);
+  const [follower] = cluster.others(leader);
   rot(follower, 100);
   const replica = cluster.replica(follower);
   follower.disk.remove("g0/reserve");
@@ -330,7 +311,7 @@ Deno.test("a leader that has no room for a repaired segment hands over, and repa
 Deno.test("a process that may open no more files reads closed segments later, and finds their rot", async () => {
   const { cluster, third, leader } = await lagging();
   cluster.restart(third);
-  const node = other(cluster, leader, third);
+  const [node] = cluster.others(leader, third);
   cluster.kill(node);
   rot(node, 100);
   cluster.restart(node);
@@ -354,11 +335,8 @@ async function withRottenTail(written = 20) {
   const deposed = await cluster.elected();
   await put(cluster, 10);
   await cluster.level();
-  const others = cluster.nodes.filter((node) => node !== deposed);
-  for (const { id } of others) {
-    cluster.network.cut(id, deposed.id);
-    cluster.network.cut(deposed.id, id);
-  }
+  const others = cluster.others(deposed);
+  cluster.isolate(deposed);
   const replica = cluster.replica(deposed);
   const first = replica.raft.lastIndex + 1;
   for (let at = 0; at < 20; at += 1) replica.propose(VALUE).catch(() => {});
@@ -394,7 +372,7 @@ Deno.test("rot in entries that were dropped since, by all members, ends no repli
   rot(node, 300);
   const replica = cluster.replica(node);
   const damaged = 1 + replica.store.read(1, Infinity).length;
-  const others = cluster.nodes.filter((other) => other !== node);
+  const others = cluster.others(node);
   for (const other of others) cluster.network.cut(other.id, node.id);
   assertEquals(replica.repair.read(damaged, 1), null);
   await cluster.run(10);
@@ -420,15 +398,11 @@ Deno.test("rot in entries that are replaced when the disk has room ends no repli
 });
 
 Deno.test("a disk that fails while closed segments are read in the background ends the process in order", async () => {
-  const cluster = new TestCluster(1);
-  cluster.segmentBytes = 8 * 1024;
-  cluster.compaction = "manual";
+  const cluster = new TestCluster(1, ["g"], 1, { segmentBytes: 8 * 1024, compaction: "manual" });
   const [node] = cluster.nodes;
-  cluster.kill(node);
-  cluster.restart(node);
+  cluster.reboot([node]);
   await put(cluster, 200);
-  cluster.kill(node);
-  cluster.restart(node);
+  cluster.reboot([node]);
   const replica = cluster.replica(node);
   const open = node.disk.open.bind(node.disk);
   node.disk.open = (path, mode) => {
@@ -436,7 +410,7 @@ Deno.test("a disk that fails while closed segments are read in the background en
     if (!isApplied || mode !== "read" || !path.endsWith(".segment")) return open(path, mode);
     throw new TrilogError("disk_failed", `Cannot open ${path}: No such file or directory`);
   };
-  await cluster.scheduler.runUntil(cluster.scheduler.nowMs + 1_000);
+  await cluster.scheduler.runUntil(cluster.nowMs + 1_000);
   assert(node.fatal instanceof TrilogError);
   assertEquals(node.fatal.code, "disk_failed");
 });

@@ -11,22 +11,22 @@ import {
   offerCodec,
   wantedCodec,
 } from "../../../lib/consensus/multiraft/frames.ts";
-import { arriving, put, smallSegments, withLateFollower } from "./late_follower.ts";
+import { arriving, smallSegments, withLateFollower } from "./late_follower.ts";
 
 Deno.test("a part of a snapshot goes when the log has come to its end by itself", async () => {
   const cluster = await smallSegments(3);
   const leader = await cluster.elected();
   await cluster.level();
-  const [node, third] = cluster.nodes.filter((other) => other !== leader);
+  const [node, third] = cluster.others(leader);
   const { raft, appliedIndex } = cluster.replica(node);
   const { term, membership } = raft;
   const meta = { last: { index: appliedIndex + 5, term }, timeMs: 0, membership };
   const offer = offerCodec.encode({ term, meta, size: 1_000 });
   node.host.frame(third.id, "g", [FrameKind.snapshotOffer, offer]);
-  for (let at = 0; at < 4; at += 1) await put(cluster, leader, "a");
+  for (let at = 0; at < 4; at += 1) await cluster.put(leader, "a");
   await cluster.level();
   assert(arriving(node), "it may still be needed");
-  await put(cluster, leader, "a");
+  await cluster.put(leader, "a");
   await cluster.level();
   assert(!arriving(node), "nothing of it is left");
 });
@@ -43,7 +43,7 @@ Deno.test("slow answers of a follower do not have the parts of a snapshot sent e
     return reader.size > value.length;
   };
   while (!isLarge()) {
-    await put(cluster, leader, value);
+    await cluster.put(leader, value);
     await cluster.run(200);
   }
   let sent = 0;
@@ -60,7 +60,7 @@ Deno.test("a part of a snapshot that is not needed any more ends its transfer at
   const cluster = await smallSegments(3);
   const leader = await cluster.elected();
   await cluster.level();
-  const node = cluster.nodes.find((other) => other !== leader)!;
+  const [node] = cluster.others(leader);
   const { raft: { term }, appliedIndex: index } = cluster.replica(node);
   const answers: Packable[] = [];
   cluster.network.onCarry = ({ from, bytes }) => {
@@ -76,8 +76,7 @@ Deno.test("a follower that restarts while it is sent a snapshot is offered it ag
   const { cluster, late } = await withLateFollower();
   cluster.restart(late);
   await cluster.until("a part is there", () => arriving(late));
-  cluster.kill(late);
-  cluster.restart(late);
+  cluster.reboot([late]);
   await cluster.until("it has the state", () => cluster.machine(late).applied >= 60, 3_000);
 });
 

@@ -5,21 +5,7 @@ import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { NoDescriptorError } from "../../../lib/consensus/storage/disk.ts";
 import { type Node, Register, TestCluster } from "./cluster.ts";
-import {
-  arriving,
-  BIG,
-  put,
-  SEGMENT_BYTES,
-  smallSegments,
-  withLateFollower,
-} from "./late_follower.ts";
-
-function isolate(cluster: TestCluster, node: Node): void {
-  for (const other of cluster.nodes) {
-    cluster.network.cut(node.id, other.id);
-    cluster.network.cut(other.id, node.id);
-  }
-}
+import { arriving, BIG, SEGMENT_BYTES, smallSegments, withLateFollower } from "./late_follower.ts";
 
 /** Runs `act` right after a file whose name ends so got its name durably. */
 function afterStored(node: Node, ending: string, act: () => void): void {
@@ -47,10 +33,10 @@ function snapshotsOf(node: Node): string[] {
 Deno.test("a snapshot stored but not adopted at a crash makes no entry of the old log committed", async () => {
   const cluster = await smallSegments(3);
   const deposed = await cluster.elected();
-  await put(cluster, deposed, "before");
+  await cluster.put(deposed, "before");
   await cluster.level();
   const { term, commitIndex: committed } = cluster.replica(deposed).raft;
-  isolate(cluster, deposed);
+  cluster.isolate(deposed);
   // An uncommitted tail, longer than what the others will commit.
   for (let at = 0; at < 200; at += 1) {
     cluster.replica(deposed).propose(utf8(`lost ${at}`)).catch(() => {});
@@ -60,7 +46,7 @@ Deno.test("a snapshot stored but not adopted at a crash makes no entry of the ol
     return leader !== undefined && leader !== deposed;
   });
   const leader = cluster.leader()!;
-  for (let at = 0; at < 60; at += 1) await put(cluster, leader, BIG + at);
+  for (let at = 0; at < 60; at += 1) await cluster.put(leader, BIG + at);
   const { store } = cluster.replica(deposed);
   const [uncommitted, first] = [store.lastIndex(), cluster.replica(leader).store.firstIndex()];
   assert(uncommitted > first + 20, "the snapshot ends inside the old tail");
@@ -70,11 +56,11 @@ Deno.test("a snapshot stored but not adopted at a crash makes no entry of the ol
     cluster.kill(deposed);
   });
   cluster.network.heal();
-  await cluster.scheduler.runUntil(cluster.scheduler.nowMs + 10_000, () => crashed);
+  await cluster.scheduler.runUntil(cluster.nowMs + 10_000, () => crashed);
   assert(crashed, "the node was sent a snapshot");
-  await cluster.scheduler.runUntil(cluster.scheduler.nowMs + 100);
+  await cluster.scheduler.runUntil(cluster.nowMs + 100);
   deposed.fatal = null;
-  isolate(cluster, deposed);
+  cluster.isolate(deposed);
   cluster.restart(deposed);
   const replica = cluster.replica(deposed);
   assert(replica.store.lastIndex() >= uncommitted, "the old tail is still there");
@@ -88,7 +74,7 @@ Deno.test("a snapshot stored but not adopted at a crash makes no entry of the ol
 Deno.test("a replica falls back on an older checkpoint or the log when a newer one has rotted", async () => {
   const cluster = await smallSegments(1);
   const [node] = cluster.nodes;
-  for (let at = 0; at < 60; at += 1) await put(cluster, node, BIG + at);
+  for (let at = 0; at < 60; at += 1) await cluster.put(node, BIG + at);
   assertEquals(cluster.replica(node).checkpoints.list().length, 2);
   cluster.kill(node, "power");
   const newest = `g0/${snapshotsOf(node).at(-1)}`;
@@ -98,7 +84,7 @@ Deno.test("a replica falls back on an older checkpoint or the log when a newer o
   await cluster.level();
   assertEquals(cluster.machine(node).applied, 60);
   assert(!node.disk.exists(newest), "the rotted checkpoint is removed");
-  for (let at = 0; at < 20; at += 1) await put(cluster, node, BIG + at);
+  for (let at = 0; at < 20; at += 1) await cluster.put(node, BIG + at);
   assertEquals(cluster.replica(node).checkpoints.list().length, 2);
 });
 
@@ -159,14 +145,13 @@ for (const [window, prepare] of Object.entries(windows)) {
     // Virtual time passes with votes, commands and transfers; `run` throws what is fatal.
     await cluster.run(5_000);
     const leader = await cluster.elected();
-    await put(cluster, leader, "meanwhile");
+    await cluster.put(leader, "meanwhile");
     assert(cluster.machine(late).applied < 60, "there is no room for the snapshot");
     late.disk.setCapacity(null);
     await cluster.level();
     assertEquals(cluster.machine(late).applied, 61);
     await cluster.until("nothing of an aborted transfer is left", () => !arriving(late));
-    cluster.kill(late, "power");
-    cluster.restart(late);
+    cluster.reboot([late], "power");
     await cluster.level();
     assertEquals(cluster.machine(late).applied, 61);
   });
@@ -175,8 +160,8 @@ for (const [window, prepare] of Object.entries(windows)) {
 Deno.test("checkpoints before an adopted snapshot go with the log that they were of", async () => {
   const cluster = await smallSegments(3);
   const leader = await cluster.elected();
-  const late = cluster.nodes.find((node) => node !== leader)!;
-  for (let at = 0; at < 30; at += 1) await put(cluster, leader, BIG + at);
+  const [late] = cluster.others(leader);
+  for (let at = 0; at < 30; at += 1) await cluster.put(leader, BIG + at);
   await cluster.level();
   const stored = () =>
     late.disk.list("g0").filter((name) => name.endsWith(".snapshot")).map((name) =>
@@ -185,7 +170,7 @@ Deno.test("checkpoints before an adopted snapshot go with the log that they were
   await cluster.until("it has checkpoints", () => stored().length > 0);
   cluster.kill(late);
   const before = stored();
-  for (let at = 0; at < 40; at += 1) await put(cluster, leader, BIG + at);
+  for (let at = 0; at < 40; at += 1) await cluster.put(leader, BIG + at);
   cluster.restart(late);
   await cluster.level();
   const base = cluster.replica(late).store.firstIndex() - 1;
@@ -260,14 +245,13 @@ Deno.test("a trim that the disk has no room to note drops nothing, and a later o
     refused += 1;
     throw new TrilogError("disk_full", "Cannot note the log's base: the disk is full");
   };
-  for (let at = 0; at < 60; at += 1) await put(cluster, node, BIG + at);
+  for (let at = 0; at < 60; at += 1) await cluster.put(node, BIG + at);
   assert(refused > 1, "trims were tried");
   assertEquals(store.firstIndex(), 1);
   store.noteBase = noteBase;
-  for (let at = 60; at < 90; at += 1) await put(cluster, node, BIG + at);
+  for (let at = 60; at < 90; at += 1) await cluster.put(node, BIG + at);
   await cluster.until("the log is trimmed", () => store.firstIndex() > 60);
-  cluster.kill(node);
-  cluster.restart(node);
+  cluster.reboot([node]);
   await cluster.elected();
   await cluster.level();
   assertEquals(cluster.machine(node).applied, 90);
@@ -276,12 +260,12 @@ Deno.test("a trim that the disk has no room to note drops nothing, and a later o
 Deno.test("a replica adopts a snapshot though no descriptor is left to remove its older ones", async () => {
   const cluster = await smallSegments(3);
   const leader = await cluster.elected();
-  const late = cluster.nodes.find((node) => node !== leader)!;
-  for (let at = 0; at < 30; at += 1) await put(cluster, leader, BIG + at);
+  const [late] = cluster.others(leader);
+  for (let at = 0; at < 30; at += 1) await cluster.put(leader, BIG + at);
   await cluster.level();
   assert(cluster.replica(late).store.snapshots().length > 0, "it has checkpoints");
-  isolate(cluster, late);
-  for (let at = 30; at < 90; at += 1) await put(cluster, leader, BIG + at);
+  cluster.isolate(late);
+  for (let at = 30; at < 90; at += 1) await cluster.put(leader, BIG + at);
   const { disk } = late;
   const open = disk.open.bind(disk);
   let refused = 0;
@@ -294,8 +278,7 @@ Deno.test("a replica adopts a snapshot though no descriptor is left to remove it
   await cluster.level();
   assert(refused > 0, "a removal was tried");
   disk.open = open;
-  cluster.kill(late);
-  cluster.restart(late);
+  cluster.reboot([late]);
   await cluster.level();
   assertEquals(cluster.machine(late).applied, 90);
 });
@@ -322,13 +305,13 @@ Deno.test("the log behind a snapshot stays while a follower is sent it, and goes
   cluster.restart(late);
   await cluster.until("the snapshot arrives", () => arriving(late));
   const first = store.firstIndex();
-  for (let at = 0; at < 6; at += 1) await put(cluster, leader, "z".repeat(600_000));
+  for (let at = 0; at < 6; at += 1) await cluster.put(leader, "z".repeat(600_000));
   await cluster.run(1_000);
   assertEquals(store.firstIndex(), first);
   slow = false;
   await cluster.level();
   assertEquals(cluster.machine(late).applied, 66);
-  for (let at = 0; at < 6; at += 1) await put(cluster, leader, "z".repeat(600_000));
+  for (let at = 0; at < 6; at += 1) await cluster.put(leader, "z".repeat(600_000));
   await cluster.until("the log is trimmed", () => store.firstIndex() > first);
 });
 
@@ -349,10 +332,10 @@ Deno.test("a snapshot that one leader began to send is not completed with the by
     newMachine: () => new PaddedRegister(started++),
   });
   const first = await cluster.elected();
-  const [late, second] = cluster.nodes.filter((node) => node !== first);
+  const [late, second] = cluster.others(first);
   cluster.kill(late);
   for (let at = 0; at < 4; at += 1) {
-    await put(cluster, first, "y".repeat(600_000));
+    await cluster.put(first, "y".repeat(600_000));
     await cluster.run(200);
   }
   const [base, same] = [first, second].map((node) => cluster.replica(node).checkpoints.base()!);
@@ -379,7 +362,7 @@ Deno.test("a snapshot that has rotted while it waited for room ends its replica 
   assert(cluster.replica(late).diskFull, "the adoption waits");
   late.disk.rot(`g0/${snapshotsOf(late).at(-1)}`, 70_000, 0xff);
   late.disk.setCapacity(null);
-  await cluster.scheduler.runUntil(cluster.scheduler.nowMs + 1_000);
+  await cluster.scheduler.runUntil(cluster.nowMs + 1_000);
   assertEquals((late.fatal as TrilogError).code, "corrupt");
 });
 

@@ -1,5 +1,4 @@
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
 import {
   FOLLOWED_AFTER_MS,
   LARGEST_STEP_MS,
@@ -78,7 +77,7 @@ Deno.test("where the log is ahead of the clock its stamps go on, a tenth slower"
 });
 
 async function stamp(cluster: TestCluster, leader: Node): Promise<number> {
-  const { timeMs } = await cluster.settle(cluster.replica(leader).propose(utf8("x")));
+  const { timeMs } = await cluster.put(leader, "x");
   return timeMs;
 }
 

@@ -1,5 +1,4 @@
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
 import { type Node, TestCluster } from "./cluster.ts";
 
 /** Has nodes run for `onMs` and be stopped for `offMs`, again and again until `untilMs`. */
@@ -28,14 +27,14 @@ for (const duty of [[40, 60], [40, 160], [50, 400]] as const) {
     const cluster = new TestCluster(3, ["g"], 5, { quiesceAfterMs: Infinity });
     const leader = await cluster.elected();
     const { term } = cluster.replica(leader).raft;
-    starve(cluster, cluster.nodes, duty, cluster.scheduler.nowMs + 60_000);
+    starve(cluster, cluster.nodes, duty, cluster.nowMs + 60_000);
     let acknowledged = 0;
-    while (cluster.scheduler.nowMs < 58_000) {
+    while (cluster.nowMs < 58_000) {
       const at = cluster.leader();
       if (at === undefined) await cluster.run(10);
       else {
         await cluster.run(100);
-        await cluster.settle(cluster.replica(at).propose(utf8("x"))).then(
+        await cluster.put(at, "x").then(
           () => acknowledged += 1,
           () => {},
         );
@@ -57,7 +56,7 @@ Deno.test("quiescent groups stay quiescent while their processes are starved", a
   await cluster.until("every group is quiescent", quiescent);
   const terms = () => groups.map((group) => cluster.replica(cluster.nodes[0], group).raft.term);
   const before = terms();
-  starve(cluster, cluster.nodes, [40, 360], cluster.scheduler.nowMs + 20_000);
+  starve(cluster, cluster.nodes, [40, 360], cluster.nowMs + 20_000);
   await cluster.run(25_000);
   assertEquals(terms(), before);
   assert(quiescent());
@@ -66,32 +65,32 @@ Deno.test("quiescent groups stay quiescent while their processes are starved", a
 Deno.test("a leader that hangs is replaced within the usual time although all were starved before", async () => {
   const cluster = new TestCluster(3, ["g"], 7, { quiesceAfterMs: Infinity });
   const leader = await cluster.elected();
-  starve(cluster, cluster.nodes, [40, 60], cluster.scheduler.nowMs + 5_000);
+  starve(cluster, cluster.nodes, [40, 60], cluster.nowMs + 5_000);
   await cluster.run(12_000);
   const hung = cluster.leader() ?? leader;
   hung.process.pause();
-  const sinceMs = cluster.scheduler.nowMs;
+  const sinceMs = cluster.nowMs;
   await cluster.until(
     "another leader",
     () => cluster.nodes.some((node) => node !== hung && cluster.replica(node).isLeader),
   );
-  assert(cluster.scheduler.nowMs - sinceMs < 1_000, `${cluster.scheduler.nowMs - sinceMs} ms`);
+  assert(cluster.nowMs - sinceMs < 1_000, `${cluster.nowMs - sinceMs} ms`);
 });
 
 Deno.test("while all are starved a hung leader is still replaced within the bound", async () => {
   const cluster = new TestCluster(3, ["g"], 8, { quiesceAfterMs: Infinity });
   const leader = await cluster.elected();
-  const others = cluster.nodes.filter((node) => node !== leader);
-  starve(cluster, others, [40, 60], cluster.scheduler.nowMs + 60_000);
+  const others = cluster.others(leader);
+  starve(cluster, others, [40, 60], cluster.nowMs + 60_000);
   await cluster.run(5_000);
   leader.process.pause();
-  const sinceMs = cluster.scheduler.nowMs;
+  const sinceMs = cluster.nowMs;
   await cluster.until(
     "another leader",
     () => others.some((node) => cluster.replica(node).isLeader),
     30_000,
   );
   // Four election timeouts of running time, of which they get four tenths, and the votes.
-  const tookMs = cluster.scheduler.nowMs - sinceMs;
+  const tookMs = cluster.nowMs - sinceMs;
   assert(tookMs < 4 * 300 / 0.4 + 1_000, `${tookMs} ms`);
 });

@@ -7,13 +7,11 @@ import { assertEquals } from "@std/assert";
 import type { Message, ReplicaId, VoteRequest } from "../../../lib/consensus/raft/types.ts";
 import { commandAt, diskOf, ELECTION_MS, membershipOf } from "./disks.ts";
 import { Cluster } from "./harness.ts";
-import { append, appended, ask, granted, sent, speak } from "./requests.ts";
+import { append, appended, ask, granted, sent, speak, timeOut } from "./requests.ts";
 
 Deno.test("an entry of an old term is not committed by counting copies (figure 8)", () => {
   const three = new Cluster({ disks: { "1": diskOf([1, 2], { term: 3 }) } });
-  three.step("1", { kind: "tick" });
-  three.nowMs = 2 * ELECTION_MS;
-  three.step("1", { kind: "tick" });
+  timeOut(three, "1");
   while (three.status("1").role !== "leader") {
     for (const id of ["1", "2", "3"]) speak(three, id);
     three.deliverAll();
@@ -51,9 +49,7 @@ Deno.test("a candidate's own vote counts, and its request leaves, only when they
   assertEquals(cluster.status("1").role, "leader");
 
   const three = new Cluster();
-  three.step("1", { kind: "tick" });
-  three.nowMs = 2 * ELECTION_MS;
-  three.step("1", { kind: "tick" });
+  timeOut(three, "1");
   three.take("1");
   three.receive(granted("2", "1", { term: 0, preVote: true, requestTerm: 1 }));
   three.take("1");
@@ -127,9 +123,7 @@ Deno.test("a pre-vote is no vote: it is not stored, binds no voter and elects no
 
 Deno.test("a vote that arrives twice counts once, and one of an older campaign not at all", () => {
   const cluster = new Cluster({ voters: ["1", "2", "3", "4", "5"] });
-  cluster.step("1", { kind: "tick" });
-  cluster.nowMs = 2 * ELECTION_MS;
-  cluster.step("1", { kind: "tick" });
+  timeOut(cluster, "1");
   const answer = (from: ReplicaId, preVote: boolean, requestTerm: number): Message =>
     granted(from, "1", { term: 0, preVote, requestTerm });
   cluster.receive(answer("2", true, 1));
@@ -155,9 +149,7 @@ Deno.test("a vote that arrives twice counts once, and one of an older campaign n
 
 Deno.test("a candidate that nobody refuses asks again in its term, so that late votes count", () => {
   const cluster = new Cluster();
-  cluster.step("1", { kind: "tick" });
-  cluster.nowMs = 2 * ELECTION_MS;
-  cluster.step("1", { kind: "tick" });
+  timeOut(cluster, "1");
   const answer = { kind: "vote_response", from: "2", to: "1", term: 0, granted: true } as const;
   cluster.receive({ ...answer, preVote: true, requestTerm: 1, remainingLeaseMs: 0 });
   speak(cluster, "1");

@@ -9,6 +9,7 @@ import type {
   VoteResponse,
 } from "../../../lib/consensus/raft/types.ts";
 import type { Cluster } from "./harness.ts";
+import { ELECTION_MS } from "./disks.ts";
 
 /** AppendEntries of term 1, empty by default. */
 export function append(
@@ -95,4 +96,11 @@ export function answers<K extends Message["kind"]>(cluster: Cluster, kind: K, fr
 export function votes(cluster: Cluster, request: VoteRequest): boolean {
   cluster.receive(request);
   return answers(cluster, "vote_response", request.to)[0].granted;
+}
+
+/** A node that has just started hears nothing until its timer runs out. */
+export function timeOut(cluster: Cluster, id: ReplicaId): void {
+  cluster.step(id, { kind: "tick" });
+  cluster.nowMs += 2 * ELECTION_MS;
+  cluster.step(id, { kind: "tick" });
 }

@@ -237,18 +237,12 @@ function codesIn(value: unknown): number[] {
   );
 }
 
-async function logIn(client: RawKafkaClient, user: string): Promise<void> {
-  await client.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
-  const authBytes = utf8(`\0${user}\0${user}`);
-  assertEquals((await client.ask("SaslAuthenticate", 1, { authBytes })).errorCode, none);
-}
-
 /** Has root join the group; returns the id of the member. */
 async function join(address: string): Promise<string> {
   let memberId = "";
   {
     using root = await RawKafkaClient.connect(address);
-    await logIn(root, "root");
+    assertEquals(await root.logIn("root"), none);
     const joined = await root.ask("JoinGroup", 3, tableFor("").JoinGroup[0]);
     assertEquals(joined.errorCode, none);
     ({ memberId } = joined);
@@ -263,7 +257,7 @@ Deno.test("attack: a Kafka client without rights uses every api", async () => {
   await homeOfMail(cluster);
   const table = tableFor(await join(broker.address));
   using client = await RawKafkaClient.connect(broker.address);
-  await logIn(client, "alice");
+  assertEquals(await client.logIn("alice"), none);
   const found: Record<string, readonly number[]> = {};
   const refuse = async <Name extends ApiName>(api: Name) => {
     const [request] = table[api] as Refused<Name>;

@@ -1,7 +1,6 @@
 /** What is open when a right ends: requests that wait for messages, and streams. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import {
@@ -64,8 +63,7 @@ Deno.test("attack: requests and streams that were open before outlive a user's r
   assertEquals(events.status, 200);
   {
     using client = await RawKafkaClient.connect(broker.address);
-    await client.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
-    await client.ask("SaslAuthenticate", 1, { authBytes: utf8("\0alice\0alice") });
+    await client.logIn("alice");
     const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 }];
     const read = await client.send("Fetch", 11, {
       maxWaitMs,

@@ -15,15 +15,8 @@ import { UserCopy } from "../../../lib/queue/broker/user_copy.ts";
 import type { Managers } from "../../../lib/queue/client/managers.ts";
 import type { Method } from "../../../lib/queue/protocol/mod.ts";
 import { newClient } from "../../consensus/net/helpers.ts";
-import { verifiersOf } from "../metadata/fixture.ts";
+import { root } from "../metadata/fixture.ts";
 import { TestBrokers } from "./cluster.ts";
-
-const root = {
-  name: "root",
-  verifiers: verifiersOf(1),
-  grants: [{ right: "admin", topics: "*" }],
-  createdAtMs: 1,
-} as const;
 
 Deno.test("a broker serves clients by the newest users, also after a start without managers", async () => {
   await using cluster = await TestBrokers.start(1);

@@ -3,13 +3,8 @@ import { limits } from "../../../lib/base/limits.ts";
 import { joinMembers } from "../../../lib/queue/metadata/group_batches.ts";
 import type { ConsumerGroup } from "../../../lib/queue/metadata/group_records.ts";
 import { joinGroup } from "../../../lib/queue/metadata/groups.ts";
-import { clusterOf } from "../metadata/fixture.ts";
+import { clusterOf, joining } from "../metadata/fixture.ts";
 import { processorMs } from "../../processor_time.ts";
-
-function joining(member: string, more: Partial<Parameters<typeof joinGroup.apply>[1]> = {}) {
-  const own = { group: "g", member, client: "", topics: ["t"], strategy: "range" } as const;
-  return { ...own, sessionTimeoutMs: 10_000, instance: null, ...more };
-}
 
 Deno.test("members of many groups that join together are judged by each other, at one look", () => {
   const cluster = clusterOf(3, 1);

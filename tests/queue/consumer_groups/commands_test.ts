@@ -26,26 +26,13 @@ import {
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { deleteGroup } from "../../../lib/queue/metadata/group_removal.ts";
 import { alterTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
-import { type Cluster, clusterOf } from "../metadata/fixture.ts";
+import { type Cluster, clusterOf, joining } from "../metadata/fixture.ts";
 import { throwsWith } from "../../refusals.ts";
 
 function clusterWith(partitions: number): Cluster {
   const cluster = clusterOf(3, 1);
   cluster.createTopic("t", partitions);
   return cluster;
-}
-
-function joining(member: string, more: Partial<Parameters<typeof joinGroup.apply>[1]> = {}) {
-  return {
-    group: "g",
-    member,
-    client: "",
-    topics: ["t"],
-    strategy: "range" as const,
-    sessionTimeoutMs: 10_000,
-    instance: null,
-    ...more,
-  };
 }
 
 function group(cluster: Cluster, name = "g"): ConsumerGroup {

@@ -10,7 +10,7 @@ import { type KeptPositions, PositionKeeper } from "../../../lib/queue/groups/po
 import { encodeCommand, type PositionCommand } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import type { Place } from "../../../lib/queue/protocol/homes.ts";
-import { Applier, batchOf } from "../partition/support.ts";
+import { Applier, batchOf, randomPosition } from "../partition/support.ts";
 import { rejectsWith } from "../../refusals.ts";
 
 const place = (partition: number): Place => ({
@@ -67,32 +67,6 @@ class Home {
   }
 }
 
-function randomCommand(random: Prng, end: number): PositionCommand {
-  const group = random.pick(["g1", "g2", "g3"]);
-  const generation = random.between(1, 4);
-  const member = random.pick(["m1", "m2"]);
-  const offset = random.below(end + 3);
-  const consumer = random.below(3);
-  return random.pick<PositionCommand>([
-    { kind: "claim", group, born: random.below(3), generation, member },
-    { kind: "commit", group, generation, member, offset },
-    {
-      kind: "keep_offset",
-      group,
-      born: 0,
-      generation,
-      member,
-      offset,
-      metadata: "a remark",
-      leaderEpoch: null,
-    },
-    { kind: "delete_group", group, below: generation },
-    { kind: "dequeue", consumer, requestId: `r${random.below(4)}`, turn: null },
-    { kind: "dequeue", consumer, requestId: null, turn: random.below(9) },
-    { kind: "delete_consumer", consumer },
-  ]);
-}
-
 Deno.test("a home answers as the partition did, from whatever moment it takes over, and after snapshots", async () => {
   for (let seed = 1; seed <= 30; seed += 1) {
     const random = new Prng(seed);
@@ -105,7 +79,7 @@ Deno.test("a home answers as the partition did, from whatever moment it takes ov
       if (random.chance(0.02)) {
         own.command({ kind: "advance", offset: own.machine.endOffset + random.below(5) });
       }
-      const command = randomCommand(random, own.machine.endOffset);
+      const command = randomPosition(random, own.machine.endOffset);
       // The partition goes on as well: it is the model.
       const moved = step < takeoverAt ? null : await home.change(0, command);
       const expected = own.command(command);

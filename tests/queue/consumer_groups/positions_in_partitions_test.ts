@@ -9,7 +9,7 @@ import {
   summaryAnswer,
 } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { Applier, batchOf, keptBy } from "../partition/support.ts";
+import { Applier, batchOf, keptBy, randomPosition } from "../partition/support.ts";
 
 const PART_BYTES = 512 * 1024;
 
@@ -67,33 +67,6 @@ class Twins {
   assertEqual(): void {
     assertEquals(this.other.machine.snapshot(), this.whole.machine.snapshot());
   }
-}
-
-function randomPosition(random: Prng, end: number): PartitionCommand {
-  const group = random.pick(["g1", "g2", "g3"]);
-  const generation = random.between(1, 4);
-  const member = random.pick(["m1", "m2"]);
-  const offset = random.below(end + 1);
-  const consumer = random.below(4);
-  return random.pick<PartitionCommand>([
-    { kind: "claim", group, born: 0, generation, member },
-    { kind: "commit", group, generation, member, offset },
-    { kind: "commit", group, generation, member, offset },
-    {
-      kind: "keep_offset",
-      group,
-      born: 0,
-      generation,
-      member,
-      offset,
-      metadata: "a remark",
-      leaderEpoch: null,
-    },
-    { kind: "delete_group", group, below: generation },
-    { kind: "dequeue", consumer, requestId: `r${random.below(9)}`, turn: null },
-    { kind: "dequeue", consumer, requestId: null, turn: null },
-    { kind: "delete_consumer", consumer },
-  ]);
 }
 
 Deno.test("after a summary a replica with emptied commands is equal to one with all of them", () => {

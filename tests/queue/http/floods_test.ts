@@ -3,32 +3,12 @@
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import { type Closable, Connections } from "../../../lib/queue/http/connections.ts";
 import { type HttpRequest, text } from "../../../lib/queue/http/message.ts";
-import { HttpServer } from "../../../lib/queue/http/system_server.ts";
+import { listening } from "./listening.ts";
 
 const GET = "GET / HTTP/1.1\r\nHost: x\r\n\r\n";
-
-async function withServer(
-  handle: (request: HttpRequest) => Promise<string>,
-  test: (port: number) => Promise<void>,
-  maxConnections = 8,
-): Promise<void> {
-  const server = await HttpServer.listen({
-    clock: systemClock,
-    host: "127.0.0.1",
-    port: 0,
-    maxConnections,
-    handle: async (request) => text(await handle(request), "text/plain"),
-  });
-  try {
-    await test(Number(server.address.split(":").at(-1)));
-  } finally {
-    server.closeNow();
-    await server.close();
-  }
-}
+const FEW = { maxConnections: 8 };
 
 /** All bytes until the other side closes, or until `enough` of them are there. */
 async function readUntil(connection: Deno.Conn, enough = Infinity): Promise<number> {
@@ -51,41 +31,41 @@ Deno.test("pipelined requests without reading: one answer at a time is made, too
     if (path === "/slow") await released;
     running -= 1;
     handled += 1;
-    return "x".repeat(4_000_000);
+    return text("x".repeat(4_000_000), "text/plain");
   };
-  await withServer(handle, async (port) => {
-    const polite = await Deno.connect({ port });
-    await polite.write(utf8(GET.repeat(3)));
-    await readUntil(polite, 3 * 4_000_000);
-    assertEquals([handled, most], [3, 1]);
-    polite.close();
-    const rude = await Deno.connect({ port });
-    await rude.write(utf8(GET.replace("/ ", "/slow ").repeat(limits.httpPipelined + 1)));
-    assertEquals(await readUntil(rude), 0);
-    assertEquals([handled, most], [3, 1]);
-    release();
-    rude.close();
-  });
+  await using http = await listening(handle, FEW);
+  const { port } = http;
+  const polite = await Deno.connect({ port });
+  await polite.write(utf8(GET.repeat(3)));
+  await readUntil(polite, 3 * 4_000_000);
+  assertEquals([handled, most], [3, 1]);
+  polite.close();
+  const rude = await Deno.connect({ port });
+  await rude.write(utf8(GET.replace("/ ", "/slow ").repeat(limits.httpPipelined + 1)));
+  assertEquals(await readUntil(rude), 0);
+  assertEquals([handled, most], [3, 1]);
+  release();
+  rude.close();
 });
 
 Deno.test("silent connections do not keep newcomers out, requests under way go on", async () => {
   const { promise: released, resolve: release } = Promise.withResolvers<void>();
   const handle = async ({ path }: HttpRequest) => {
     if (path === "/slow") await released;
-    return "done";
+    return text("done", "text/plain");
   };
-  await withServer(handle, async (port) => {
-    const busy = await Deno.connect({ port });
-    await busy.write(utf8(GET.replace("/ ", "/slow ")));
-    const silent: Deno.Conn[] = [];
-    for (let at = 0; at < 20; at += 1) silent.push(await Deno.connect({ port }));
-    const newcomer = await Deno.connect({ port });
-    await newcomer.write(utf8(GET));
-    assert(await readUntil(newcomer, 1) > 0, "a newcomer is answered");
-    release();
-    assert(await readUntil(busy, 1) > 0, "the busy connection was kept");
-    for (const connection of [busy, newcomer, ...silent]) connection.close();
-  });
+  await using http = await listening(handle, FEW);
+  const { port } = http;
+  const busy = await Deno.connect({ port });
+  await busy.write(utf8(GET.replace("/ ", "/slow ")));
+  const silent: Deno.Conn[] = [];
+  for (let at = 0; at < 20; at += 1) silent.push(await Deno.connect({ port }));
+  const newcomer = await Deno.connect({ port });
+  await newcomer.write(utf8(GET));
+  assert(await readUntil(newcomer, 1) > 0, "a newcomer is answered");
+  release();
+  assert(await readUntil(busy, 1) > 0, "the busy connection was kept");
+  for (const connection of [busy, newcomer, ...silent]) connection.close();
 });
 
 class FakeSocket implements Closable {

@@ -7,12 +7,10 @@ import { type Clock, sleep } from "../../../lib/base/clock.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { type HttpRequest, success } from "../../../lib/queue/http/message.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
-import { HttpServer } from "../../../lib/queue/http/system_server.ts";
-
-type Handle = (request: HttpRequest) => ReturnType<typeof success>;
+import { listening } from "./listening.ts";
 
 /** Echoes what arrived. */
-const echo: Handle = ({ method, path, query, headers, body }) =>
+const echo = ({ method, path, query, headers, body }: HttpRequest) =>
   success({
     method,
     path,
@@ -22,26 +20,7 @@ const echo: Handle = ({ method, path, query, headers, body }) =>
     body: displayText(body),
   });
 
-async function withServer(
-  test: (server: HttpServer, port: number) => Promise<void>,
-  options: { handle?: (request: HttpRequest) => Promise<ReturnType<Handle>>; arrivalMs?: number } =
-    {},
-): Promise<void> {
-  const { handle = (request: HttpRequest) => Promise.resolve(echo(request)), arrivalMs } = options;
-  const server = await HttpServer.listen({
-    clock: systemClock,
-    host: "127.0.0.1",
-    port: 0,
-    handle,
-    ...(arrivalMs === undefined ? {} : { arrivalMs }),
-  });
-  try {
-    await test(server, Number(server.address.split(":").at(-1)));
-  } finally {
-    server.closeNow();
-    await server.close();
-  }
-}
+const echoes = (request: HttpRequest) => Promise.resolve(echo(request));
 
 /** Sends bytes and gives all that returns until the other side closes. */
 async function exchange(port: number, ...parts: (string | Uint8Array)[]): Promise<string> {
@@ -77,130 +56,122 @@ function bodyOf(answer: string): any {
 }
 
 Deno.test("the body of a GET is read, with a length and in chunks", async () => {
-  await withServer(async (_, port) => {
-    const expected = {
-      status: "success",
-      method: "GET",
-      path: "/a",
-      query: "x=1&y",
-      host: "x",
-      authorization: "Bearer t",
-      body: "hello",
-    };
-    const line = "GET /a?x=1&y HTTP/1.1";
-    const authorization = "Authorization: Bearer t";
-    const sized = await exchange(port, head(line, authorization, "Content-Length: 5"), "hello");
-    assertEquals(bodyOf(sized), expected);
-    const chunked = head(line, authorization, "Transfer-Encoding: chunked");
-    const parts = ["2\r\nhe\r\n", "3\r\nllo\r\n", "0\r\n\r\n"];
-    const answer = await exchange(port, chunked, ...parts);
-    assertEquals(answer.includes('"body":"hello"'), true, answer);
-    assert(/content-type: application\/json/i.test(answer));
-    assert(/cache-control: no-store/i.test(answer));
-  });
+  await using http = await listening(echoes);
+  const expected = {
+    status: "success",
+    method: "GET",
+    path: "/a",
+    query: "x=1&y",
+    host: "x",
+    authorization: "Bearer t",
+    body: "hello",
+  };
+  const line = "GET /a?x=1&y HTTP/1.1";
+  const authorization = "Authorization: Bearer t";
+  const sized = await exchange(http.port, head(line, authorization, "Content-Length: 5"), "hello");
+  assertEquals(bodyOf(sized), expected);
+  const chunked = head(line, authorization, "Transfer-Encoding: chunked");
+  const parts = ["2\r\nhe\r\n", "3\r\nllo\r\n", "0\r\n\r\n"];
+  const answer = await exchange(http.port, chunked, ...parts);
+  assertEquals(answer.includes('"body":"hello"'), true, answer);
+  assert(/content-type: application\/json/i.test(answer));
+  assert(/cache-control: no-store/i.test(answer));
 });
 
 Deno.test("a whole address counts before Host, and two of these are refused", async () => {
-  await withServer(async (_, port) => {
-    const hostOf = async (line: string, ...headers: string[]) =>
-      bodyOf(await exchange(port, head(line, ...headers)));
-    const absolute = await hostOf("GET http://queue1:9201/topics?stale HTTP/1.1");
-    assertEquals([absolute.host, absolute.path, absolute.query], [
-      "queue1:9201",
-      "/topics",
-      "stale",
-    ]);
-    assertEquals((await hostOf("GET https://queue1 HTTP/1.1")).path, "/");
-    assertEquals((await hostOf("GET /topics HTTP/1.1")).host, "x");
-    assertEquals((await hostOf("GET / HTTP/1.1", "Host: y")).code, "malformed");
-  });
+  await using http = await listening(echoes);
+  const hostOf = async (line: string, ...headers: string[]) =>
+    bodyOf(await exchange(http.port, head(line, ...headers)));
+  const absolute = await hostOf("GET http://queue1:9201/topics?stale HTTP/1.1");
+  assertEquals([absolute.host, absolute.path, absolute.query], [
+    "queue1:9201",
+    "/topics",
+    "stale",
+  ]);
+  assertEquals((await hostOf("GET https://queue1 HTTP/1.1")).path, "/");
+  assertEquals((await hostOf("GET /topics HTTP/1.1")).host, "x");
+  assertEquals((await hostOf("GET / HTTP/1.1", "Host: y")).code, "malformed");
 });
 
 Deno.test("headers that are too long are answered with 431", async () => {
-  await withServer(async (_, port) => {
-    const long = `Cookie: ${"a".repeat(limits.httpHeaderBytes)}`;
-    const answer = await exchange(port, head("GET / HTTP/1.1", long));
-    assert(answer.startsWith("HTTP/1.1 431 "), answer);
-  });
+  await using http = await listening(echoes);
+  const long = `Cookie: ${"a".repeat(limits.httpHeaderBytes)}`;
+  const answer = await exchange(http.port, head("GET / HTTP/1.1", long));
+  assert(answer.startsWith("HTTP/1.1 431 "), answer);
 });
 
 Deno.test("an answer to HEAD has no body, and the next one follows it", async () => {
-  await withServer(async (_, port) => {
-    const answers = await exchange(
-      port,
-      "HEAD /1 HTTP/1.1\r\nHost: x\r\n\r\n",
-      head("GET /2 HTTP/1.1"),
-    );
-    assertEquals(answers.match(/"path":"[^"]*"/g), ['"path":"/2"']);
-    assertEquals(answers.match(/^HTTP.1.1 200/gm)?.length, 2);
-  });
+  await using http = await listening(echoes);
+  const answers = await exchange(
+    http.port,
+    "HEAD /1 HTTP/1.1\r\nHost: x\r\n\r\n",
+    head("GET /2 HTTP/1.1"),
+  );
+  assertEquals(answers.match(/"path":"[^"]*"/g), ['"path":"/2"']);
+  assertEquals(answers.match(/^HTTP.1.1 200/gm)?.length, 2);
 });
 
 Deno.test("several requests ride one connection, each with its own answer", async () => {
-  await withServer(async (_, port) => {
-    const request = (path: string, ...more: string[]) =>
-      [`GET ${path} HTTP/1.1`, "Host: x", ...more, "", ""].join("\r\n");
-    const text = await exchange(
-      port,
-      request("/1"),
-      request("/2"),
-      request("/3", "Connection: close"),
-    );
-    assertEquals([...text.matchAll(/"path":"(\/\d)"/g)].map(([, path]) => path), [
-      "/1",
-      "/2",
-      "/3",
-    ]);
-  });
+  await using http = await listening(echoes);
+  const request = (path: string, ...more: string[]) =>
+    [`GET ${path} HTTP/1.1`, "Host: x", ...more, "", ""].join("\r\n");
+  const text = await exchange(
+    http.port,
+    request("/1"),
+    request("/2"),
+    request("/3", "Connection: close"),
+  );
+  assertEquals([...text.matchAll(/"path":"(\/\d)"/g)].map(([, path]) => path), [
+    "/1",
+    "/2",
+    "/3",
+  ]);
 });
 
 Deno.test("a body beyond the limit is refused, announced or not, and the server goes on", async () => {
-  await withServer(async (_, port) => {
-    const size = limits.httpBodyBytes + 1;
-    const announced = await exchange(port, head("POST / HTTP/1.1", `Content-Length: ${size}`));
-    assert(announced.startsWith("HTTP/1.1 413"), announced);
-    assertEquals(bodyOf(announced).code, "message_too_large");
-    const chunk = new Uint8Array(256 * 1024).fill(0x61);
-    const parts: (string | Uint8Array)[] = [];
-    for (let sent = 0; sent <= size; sent += chunk.length) parts.push("40000\r\n", chunk, "\r\n");
-    const chunked = head("POST / HTTP/1.1", "Transfer-Encoding: chunked");
-    const streamed = await exchange(port, chunked, ...parts, "0\r\n\r\n");
-    assert(streamed === "" || streamed.startsWith("HTTP/1.1 413"), streamed.slice(0, 99));
-    assertEquals(bodyOf(await exchange(port, head("GET /ok HTTP/1.1"))).path, "/ok");
-  });
+  await using http = await listening(echoes);
+  const size = limits.httpBodyBytes + 1;
+  const announced = await exchange(http.port, head("POST / HTTP/1.1", `Content-Length: ${size}`));
+  assert(announced.startsWith("HTTP/1.1 413"), announced);
+  assertEquals(bodyOf(announced).code, "message_too_large");
+  const chunk = new Uint8Array(256 * 1024).fill(0x61);
+  const parts: (string | Uint8Array)[] = [];
+  for (let sent = 0; sent <= size; sent += chunk.length) parts.push("40000\r\n", chunk, "\r\n");
+  const chunked = head("POST / HTTP/1.1", "Transfer-Encoding: chunked");
+  const streamed = await exchange(http.port, chunked, ...parts, "0\r\n\r\n");
+  assert(streamed === "" || streamed.startsWith("HTTP/1.1 413"), streamed.slice(0, 99));
+  assertEquals(bodyOf(await exchange(http.port, head("GET /ok HTTP/1.1"))).path, "/ok");
 });
 
 Deno.test("bytes that are no HTTP, and headers without end, are refused", async () => {
-  await withServer(async (_, port) => {
-    const hostile = [
-      "\x00\x01\x02\r\n\r\n",
-      "GET\r\n\r\n",
-      "GET / HTTP/9.9\r\n\r\n",
-      head("GET / HTTP/1.1", "Content-Length: -1"),
-      head("GET / HTTP/1.1", "Content-Length: 5", "Transfer-Encoding: chunked"),
-      head("GET / HTTP/1.1", `X: ${"x".repeat(4 * limits.httpHeaderBytes)}`),
-      head(`GET /${"x".repeat(4 * limits.httpHeaderBytes)} HTTP/1.1`),
-    ];
-    for (const bytes of hostile) {
-      const answer = await exchange(port, bytes);
-      assert(/^HTTP\/1\.1 4\d\d/.test(answer), `${bytes.slice(0, 40)}: ${answer}`);
-    }
-    assertEquals(bodyOf(await exchange(port, head("GET /ok HTTP/1.1"))).path, "/ok");
-  });
+  await using http = await listening(echoes);
+  const hostile = [
+    "\x00\x01\x02\r\n\r\n",
+    "GET\r\n\r\n",
+    "GET / HTTP/9.9\r\n\r\n",
+    head("GET / HTTP/1.1", "Content-Length: -1"),
+    head("GET / HTTP/1.1", "Content-Length: 5", "Transfer-Encoding: chunked"),
+    head("GET / HTTP/1.1", `X: ${"x".repeat(4 * limits.httpHeaderBytes)}`),
+    head(`GET /${"x".repeat(4 * limits.httpHeaderBytes)} HTTP/1.1`),
+  ];
+  for (const bytes of hostile) {
+    const answer = await exchange(http.port, bytes);
+    assert(/^HTTP\/1\.1 4\d\d/.test(answer), `${bytes.slice(0, 40)}: ${answer}`);
+  }
+  assertEquals(bodyOf(await exchange(http.port, head("GET /ok HTTP/1.1"))).path, "/ok");
 });
 
 Deno.test("a connection that dribbles, stops in the middle or stays silent is closed", async () => {
-  await withServer(async (_, port) => {
-    const answers = await Promise.all([
-      exchange(port, "GET / HTTP/1.1\r\nHos"),
-      exchange(port, head("POST / HTTP/1.1", "Content-Length: 10"), "abc"),
-      exchange(port, ""),
-    ]);
-    for (const answer of answers) {
-      assert(answer === "" || answer.startsWith("HTTP/1.1 408"), answer);
-    }
-    assert(answers[0].includes('"status":"failure"'), answers[0]);
-  }, { arrivalMs: 300 });
+  await using http = await listening(echoes, { arrivalMs: 300 });
+  const answers = await Promise.all([
+    exchange(http.port, "GET / HTTP/1.1\r\nHos"),
+    exchange(http.port, head("POST / HTTP/1.1", "Content-Length: 10"), "abc"),
+    exchange(http.port, ""),
+  ]);
+  for (const answer of answers) {
+    assert(answer === "" || answer.startsWith("HTTP/1.1 408"), answer);
+  }
+  assert(answers[0].includes('"status":"failure"'), answers[0]);
 });
 
 Deno.test("a handler learns that its client has gone", async () => {
@@ -212,13 +183,12 @@ Deno.test("a handler learns that its client has gone", async () => {
     sawAbort();
     return echo(request);
   };
-  await withServer(async (_, port) => {
-    const connection = await Deno.connect({ port });
-    await connection.write(utf8(head("GET / HTTP/1.1")));
-    assertEquals((await seen).aborted, false);
-    connection.close();
-    await aborted;
-  }, { handle });
+  await using http = await listening(handle);
+  const connection = await Deno.connect({ port: http.port });
+  await connection.write(utf8(head("GET / HTTP/1.1")));
+  assertEquals((await seen).aborted, false);
+  connection.close();
+  await aborted;
 });
 
 Deno.test("attack: clients that go while their requests wait in line", async () => {
@@ -232,24 +202,27 @@ Deno.test("attack: clients that go while their requests wait in line", async () 
     }
     return success({ size: request.body.length });
   };
-  await withServer(async (_, port) => {
-    const size = limits.httpBodyBytes;
-    const body = new Uint8Array(size).fill(0x20);
-    const post = (path: string) =>
-      utf8(`POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Length: ${size}\r\n\r\n`);
-    for (let sent = 0; sent <= limits.httpBodiesBytes; sent += 8 * size) {
-      const connection = await Deno.connect({ port });
-      for (const path of ["/slow", ...Array(7).fill("/next")]) {
-        for (const bytes of [post(path), body]) {
-          for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
-        }
+  await using http = await listening(handle);
+  const size = limits.httpBodyBytes;
+  const body = new Uint8Array(size).fill(0x20);
+  const post = (path: string) =>
+    utf8(`POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Length: ${size}\r\n\r\n`);
+  for (let sent = 0; sent <= limits.httpBodiesBytes; sent += 8 * size) {
+    const connection = await Deno.connect({ port: http.port });
+    for (const path of ["/slow", ...Array(7).fill("/next")]) {
+      for (const bytes of [post(path), body]) {
+        for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
       }
-      connection.close();
     }
-    const answer = await exchange(port, head("POST /later HTTP/1.1", `Content-Length: 5`), "12345");
-    assertEquals(bodyOf(answer).size, 5);
-    assertEquals(seen.filter((path) => path === "/next"), [], "no client waits for these");
-  }, { handle });
+    connection.close();
+  }
+  const answer = await exchange(
+    http.port,
+    head("POST /later HTTP/1.1", `Content-Length: 5`),
+    "12345",
+  );
+  assertEquals(bodyOf(answer).size, 5);
+  assertEquals(seen.filter((path) => path === "/next"), [], "no client waits for these");
 });
 
 Deno.test("bodies that are held at the same time are bounded all together", async () => {
@@ -258,32 +231,31 @@ Deno.test("bodies that are held at the same time are bounded all together", asyn
     await new Promise<void>((resolve) => waiting.push(resolve));
     return success({ size: request.body.length });
   };
-  await withServer(async (_, port) => {
-    const size = limits.httpBodyBytes;
-    // Each takes a little more memory than its bytes.
-    const most = limits.httpBodiesBytes / size - 1;
-    const body = new Uint8Array(size).fill(0x20);
-    const request = () => exchange(port, head("POST / HTTP/1.1", `Content-Length: ${size}`), body);
-    const held = Array.from({ length: most }, request);
-    while (waiting.length < most) await new Promise((resolve) => setTimeout(resolve, 5));
-    const refused = await request();
-    assert(refused === "" || refused.startsWith("HTTP/1.1 503"), refused);
-    for (const release of waiting.splice(0)) release();
-    for (const answer of await Promise.all(held)) assertEquals(bodyOf(answer).size, size);
-    const later = request();
-    while (waiting.length < 1) await new Promise((resolve) => setTimeout(resolve, 5));
-    waiting[0]();
-    assertEquals(bodyOf(await later).size, size);
-  }, { handle });
+  await using http = await listening(handle);
+  const size = limits.httpBodyBytes;
+  // Each takes a little more memory than its bytes.
+  const most = limits.httpBodiesBytes / size - 1;
+  const body = new Uint8Array(size).fill(0x20);
+  const request = () =>
+    exchange(http.port, head("POST / HTTP/1.1", `Content-Length: ${size}`), body);
+  const held = Array.from({ length: most }, request);
+  while (waiting.length < most) await new Promise((resolve) => setTimeout(resolve, 5));
+  const refused = await request();
+  assert(refused === "" || refused.startsWith("HTTP/1.1 503"), refused);
+  for (const release of waiting.splice(0)) release();
+  for (const answer of await Promise.all(held)) assertEquals(bodyOf(answer).size, size);
+  const later = request();
+  while (waiting.length < 1) await new Promise((resolve) => setTimeout(resolve, 5));
+  waiting[0]();
+  assertEquals(bodyOf(await later).size, size);
 });
 
 Deno.test("attack: a body in pieces of one byte, each of which takes hundreds of memory", async () => {
-  await withServer(async (_, port) => {
-    const chunked = head("POST / HTTP/1.1", "Transfer-Encoding: chunked");
-    const answer = await exchange(port, chunked, "1\r\na\r\n".repeat(40_000), "0\r\n\r\n");
-    assert(answer === "" || answer.startsWith("HTTP/1.1 400"), answer.slice(0, 99));
-    assertEquals(bodyOf(await exchange(port, head("GET /ok HTTP/1.1"))).path, "/ok");
-  });
+  await using http = await listening(echoes);
+  const chunked = head("POST / HTTP/1.1", "Transfer-Encoding: chunked");
+  const answer = await exchange(http.port, chunked, "1\r\na\r\n".repeat(40_000), "0\r\n\r\n");
+  assert(answer === "" || answer.startsWith("HTTP/1.1 400"), answer.slice(0, 99));
+  assertEquals(bodyOf(await exchange(http.port, head("GET /ok HTTP/1.1"))).path, "/ok");
 });
 
 Deno.test("closing answers what is under way and takes no more", async () => {
@@ -294,19 +266,18 @@ Deno.test("closing answers what is under way and takes no more", async () => {
     await finished;
     return echo(request);
   };
-  await withServer(async (server, port) => {
-    const answer = exchange(port, "GET /slow HTTP/1.1\r\nHost: x\r\n\r\n");
-    await started;
-    const closed = server.close();
-    finish();
-    assertEquals(bodyOf(await answer).path, "/slow");
-    await closed;
-    const refused = await Deno.connect({ port }).then((connection) => {
-      connection.close();
-      return false;
-    }, () => true);
-    assert(refused);
-  }, { handle });
+  await using http = await listening(handle);
+  const answer = exchange(http.port, "GET /slow HTTP/1.1\r\nHost: x\r\n\r\n");
+  await started;
+  const closed = http.server.close();
+  finish();
+  assertEquals(bodyOf(await answer).path, "/slow");
+  await closed;
+  const refused = await Deno.connect({ port: http.port }).then((connection) => {
+    connection.close();
+    return false;
+  }, () => true);
+  assert(refused);
 });
 
 Deno.test("a server that closes carries out no request that it does not answer", async () => {
@@ -319,16 +290,15 @@ Deno.test("a server that closes carries out no request that it does not answer",
     await finished;
     return echo(request);
   };
-  await withServer(async (server, port) => {
-    const requests = ["/1", "/2", "/3"].map((path) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`);
-    const answer = exchange(port, requests.join(""));
-    await started;
-    const closed = server.close();
-    finish();
-    const answered = [...(await answer).matchAll(/"path":"(\/\d)"/g)].map(([, path]) => path);
-    await closed;
-    assertEquals([answered, seen], [["/1"], ["/1"]]);
-  }, { handle });
+  await using http = await listening(handle);
+  const requests = ["/1", "/2", "/3"].map((path) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`);
+  const answer = exchange(http.port, requests.join(""));
+  await started;
+  const closed = http.server.close();
+  finish();
+  const answered = [...(await answer).matchAll(/"path":"(\/\d)"/g)].map(([, path]) => path);
+  await closed;
+  assertEquals([answered, seen], [["/1"], ["/1"]]);
 });
 
 Deno.test("an answer in parts whose source fails breaks off, and the server goes on", async () => {
@@ -341,28 +311,23 @@ Deno.test("an answer in parts whose source fails breaks off, and the server goes
     Promise.resolve(
       request.path === "/parts" ? { ...echo(request), parts: parts() } : echo(request),
     );
-  await withServer(async (_, port) => {
-    const broken = await exchange(port, head("GET /parts HTTP/1.1"));
-    assert(!broken.endsWith("0\r\n\r\n"), "the client sees that the answer is not whole");
-    assertEquals(bodyOf(await exchange(port, head("GET /next HTTP/1.1"))).path, "/next");
-  }, { handle });
+  await using http = await listening(handle);
+  const broken = await exchange(http.port, head("GET /parts HTTP/1.1"));
+  assert(!broken.endsWith("0\r\n\r\n"), "the client sees that the answer is not whole");
+  assertEquals(bodyOf(await exchange(http.port, head("GET /next HTTP/1.1"))).path, "/next");
 });
 
 Deno.test("an address that is taken is a clear error", async () => {
-  await withServer(async (_, port) => {
-    const handle = (request: HttpRequest) => Promise.resolve(echo(request));
-    const error = await HttpServer.listen({ host: "127.0.0.1", port, clock: systemClock, handle })
-      .catch((error) => error);
-    assertEquals(error.code, "usage");
-    assert(error.message.includes(`127.0.0.1:${port}`));
-  });
+  await using http = await listening(echoes);
+  const error = await listening(echoes, { port: http.port }).catch((error) => error);
+  assertEquals(error.code, "usage");
+  assert(error.message.includes(`127.0.0.1:${http.port}`));
 });
 
 Deno.test("a server whose port cannot be bound again for a while goes on when it can", async () => {
   const clock: Clock = { ...systemClock, after: (ms, run) => systemClock.after(ms / 40, run) };
-  const handle = (request: HttpRequest) => Promise.resolve(echo(request));
-  const server = await HttpServer.listen({ host: "127.0.0.1", port: 0, clock, handle });
-  const port = Number(server.address.split(":").at(-1));
+  await using http = await listening(echoes, { clock });
+  const { server, port } = http;
   const { server: listener } = server as unknown as { readonly server: Server };
   await new Promise((resolve) => listener.close(resolve));
   const other = Deno.listen({ hostname: "127.0.0.1", port });
@@ -375,6 +340,4 @@ Deno.test("a server whose port cannot be bound again for a while goes on when it
     answer = await connect();
   }
   assertEquals(bodyOf(answer).path, "/again");
-  server.closeNow();
-  await server.close();
 });

@@ -1,5 +1,6 @@
 /** A client that speaks the protocol and nothing more: one request, one response. */
 
+import { utf8 } from "../../../lib/base/bytes.ts";
 import { FrameReader } from "../../../lib/queue/kafka/frame_reader.ts";
 import {
   type KafkaResponseRead,
@@ -46,6 +47,13 @@ export class RawKafkaClient {
   ): Promise<KafkaResponseRead<Name>> {
     const read = await this.send(name, version, request);
     return await read();
+  }
+
+  /** By PLAIN; gives the error code. */
+  async logIn(user: string, password = user): Promise<number> {
+    await this.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
+    const authBytes = utf8(`\0${user}\0${password}`);
+    return (await this.ask("SaslAuthenticate", 1, { authBytes })).errorCode;
   }
 
   async write(bytes: Uint8Array): Promise<void> {

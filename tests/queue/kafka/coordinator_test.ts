@@ -1,7 +1,6 @@
 /** Transactions of Kafka clients, through brokers and homes as they are served. */
 
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { openHomesMethod } from "../../../lib/queue/protocol/mod.ts";
 import { eventually } from "../../real_time.ts";
@@ -13,11 +12,6 @@ const { none, unstableOffsetCommit, producerFenced, invalidTransactionState } = 
 const id = "copier";
 const groupId = "billing";
 const name = "orders";
-
-async function logIn(client: RawKafkaClient): Promise<void> {
-  await client.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
-  await client.ask("SaslAuthenticate", 1, { authBytes: utf8("\0root\0root") });
-}
 
 class Producer {
   private constructor(
@@ -106,7 +100,7 @@ Deno.test("a Kafka client's transaction with partitions and offsets of a group",
   assert(broker !== undefined);
   await cluster.ask("root", openHomesMethod, { topics: [name] });
   using client = await RawKafkaClient.connect(broker.address);
-  await logIn(client);
+  await client.logIn("root");
   const first = await Producer.begin(client);
   assertEquals(await stateOf(client), "Empty");
   assertEquals(await first.end(true), invalidTransactionState);
@@ -149,7 +143,7 @@ Deno.test("a Kafka client's transaction with partitions and offsets of a group",
       const ids: string[] = [];
       {
         using client = await RawKafkaClient.connect(address);
-        await logIn(client);
+        await client.logIn("root");
         const request = { stateFilters: [], producerIdFilters: [], transactionalIdPattern };
         const { transactionStates } = await client.ask("ListTransactions", 2, request);
         ids.push(...transactionStates.map(({ transactionalId }) => transactionalId));

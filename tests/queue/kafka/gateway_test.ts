@@ -1,7 +1,7 @@
 /** Kafka's protocol byte by byte, against real brokers. */
 
 import { assertEquals } from "@std/assert";
-import { displayText, utf8 } from "../../../lib/base/bytes.ts";
+import { displayText } from "../../../lib/base/bytes.ts";
 import { BATCH_MAGIC, readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { batchesIn, recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
@@ -12,18 +12,11 @@ import { largeBatch, lineOf } from "../batch/large_batch.ts";
 import { fromBase64 } from "../batch/support.ts";
 import { REAL } from "../broker/cluster.ts";
 import { batchOf, batchOfBytes, sentBy } from "../partition/support.ts";
-import { verifiersOf } from "../metadata/fixture.ts";
+import { root } from "../metadata/fixture.ts";
 import type { Asked, RawKafkaClient } from "./client.ts";
 import { KafkaWorld } from "./world.ts";
 /** Written by kafka-python 2.0.2. */
 import recorded from "../batch/recorded.json" with { type: "json" };
-
-const root = {
-  name: "root",
-  verifiers: verifiersOf(1),
-  grants: [{ right: "admin", topics: "*" }],
-  createdAtMs: 1,
-} as const;
 
 /** A producer id as a Kafka client gets it. */
 const PRODUCER = 2 ** 51 + 7;
@@ -288,14 +281,9 @@ Deno.test("the token for clients is the password of the user token", async () =>
   world.brokers.managers.usersVersion = 2;
   const { access } = world.brokers.get("b1").broker;
   await world.brokers.until("the users", () => access.required);
-  const logIn = async (client: RawKafkaClient, password: string) => {
-    await client.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
-    const authBytes = utf8(`\0token\0${password}`);
-    return (await client.ask("SaslAuthenticate", 1, { authBytes })).errorCode;
-  };
   using client = await world.client("b1");
-  assertEquals(await logIn(client, "guess"), kafkaError.saslAuthenticationFailed);
-  assertEquals(await logIn(client, clientToken("")), kafkaError.none);
+  assertEquals(await client.logIn("token", "guess"), kafkaError.saslAuthenticationFailed);
+  assertEquals(await client.logIn("token", clientToken("")), kafkaError.none);
   assertEquals(await produce(client, batchOf(1)), [kafkaError.none, 0]);
 });
 

@@ -39,7 +39,7 @@ import { addUser } from "../../../lib/queue/metadata/users.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { delegated } from "../../../lib/queue/access/delegation.ts";
 import { VirtualClock } from "../../virtual_time.ts";
-import { verifiersOf } from "../metadata/fixture.ts";
+import { joining, verifiersOf } from "../metadata/fixture.ts";
 import { type Managers, managersOfGroups, managersWith, second } from "./manager_fixture.ts";
 import { rejectsWith } from "../../refusals.ts";
 
@@ -287,27 +287,21 @@ Deno.test("attack: a password that keeps every server busy which checks it", asy
 
 Deno.test("attack: a user without the right speaks for members of a group", async () => {
   using managers = await world();
-  const joining = {
-    group: "g",
-    member: "victim",
-    client: "",
-    topics: ["logs-web"],
-    strategy: "range",
-    sessionTimeoutMs: 10_000,
+  const victim = {
+    ...joining("victim", { topics: ["logs-web"], instance: "place" }),
     returning: false,
-    instance: "place",
-  } as const;
+  };
   await managers.createTopic("other");
   const grant = { right: "consume", topics: "other" } as const;
   await managers.ask(grantMethod, { requestId: "g", user: "alice", grant, granted: true });
-  await managers.ask(joinGroupMethod, joining);
+  await managers.ask(joinGroupMethod, victim);
   const beat = { group: "g", generation: 0, released: [], maxWaitMs: 0, instance: null };
   managers.principal = { kind: "user", name: "alice" };
   assertEquals([
     await refusal(managers, leaveGroupMethod, { group: "g", member: "victim" }),
     await refusal(managers, groupHeartbeatMethod, { ...beat, member: "victim" }, "m1"),
-    await refusal(managers, joinGroupMethod, { ...joining, topics: ["other"] }, "m1"),
-    await refusal(managers, joinGroupMethod, { ...joining, member: "m", topics: ["other"] }, "m1"),
+    await refusal(managers, joinGroupMethod, { ...victim, topics: ["other"] }, "m1"),
+    await refusal(managers, joinGroupMethod, { ...victim, member: "m", topics: ["other"] }, "m1"),
   ], Array(4).fill("not_authorized"));
   managers.principal = { kind: "client" };
   const kept = await managers.ask(groupHeartbeatMethod, { ...beat, member: "victim" });
@@ -317,19 +311,10 @@ Deno.test("attack: a user without the right speaks for members of a group", asyn
 Deno.test("attack: a manager that lags behind judges rights by what it has applied", async () => {
   using managers = await world();
   managers.lagging = "m2";
-  const joining = {
-    group: "g",
-    member: "victim",
-    client: "",
-    topics: ["logs-web"],
-    strategy: "range",
-    sessionTimeoutMs: 10_000,
-    returning: false,
-    instance: null,
-  } as const;
+  const victim = { ...joining("victim", { topics: ["logs-web"] }), returning: false };
   const consumer = { kind: "consumer", topic: "logs-web", partition: null } as const;
   const reset = { group: "empty", topic: "logs-web" };
-  await managers.ask(joinGroupMethod, joining);
+  await managers.ask(joinGroupMethod, victim);
   managers.principal = { kind: "user", name: "alice" };
   const leaving = { group: "g", member: "victim" };
   assertEquals(await refusal(managers, leaveGroupMethod, leaving), "not_authorized");

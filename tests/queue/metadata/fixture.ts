@@ -4,6 +4,7 @@ import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import type { UserRecord } from "../../../lib/queue/protocol/users.ts";
 import { declare, initialise, registerBroker } from "../../../lib/queue/metadata/brokers.ts";
 import { type Command, decodeAnswer, encodeCommand } from "../../../lib/queue/metadata/command.ts";
+import type { joinGroup } from "../../../lib/queue/metadata/groups.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import {
   type PartitionReport,
@@ -87,6 +88,20 @@ export function verifiersOf(byte: number): UserRecord["verifiers"] {
   const key = new Uint8Array([byte]);
   const verifier = { salt: key, iterations: 4_096, storedKey: key, serverKey: key };
   return { "sha-256": verifier, "sha-512": verifier };
+}
+
+/** A user who administers the cluster. */
+export const root: UserRecord = {
+  name: "root",
+  verifiers: verifiersOf(1),
+  grants: [{ right: "admin", topics: "*" }],
+  createdAtMs: 1,
+};
+
+/** A member that joins the group `g` for the topic `t`. */
+export function joining(member: string, more: Partial<Parameters<typeof joinGroup.apply>[1]> = {}) {
+  const own = { group: "g", member, client: "", topics: ["t"], strategy: "range" } as const;
+  return { ...own, sessionTimeoutMs: 10_000, instance: null, ...more };
 }
 
 /** What the leader of the first partition reports. */

@@ -2,9 +2,14 @@
 
 import { utf8 } from "../../../lib/base/bytes.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
+import type { Prng } from "../../../lib/base/prng.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
 import type { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { encodeCommand, type PartitionCommand } from "../../../lib/queue/partition/commands.ts";
+import {
+  encodeCommand,
+  type PartitionCommand,
+  type PositionCommand,
+} from "../../../lib/queue/partition/commands.ts";
 import { positionIn } from "../../../lib/queue/partition/positions.ts";
 
 /** A batch of `count` small messages. */
@@ -69,4 +74,24 @@ export function keptBy({ positionsLeft }: PartitionMachine, group: string, born:
 export function consumerIn(machine: PartitionMachine, consumer: number) {
   const { next, turn } = positionIn(machine.positionsLeft, { group: null, consumer });
   return { left: machine.messagesFrom(next ?? machine.startOffset), turn };
+}
+
+/** Any command about a position, of a few groups and consumers; `end`: of the partition. */
+export function randomPosition(random: Prng, end: number): PositionCommand {
+  const group = random.pick(["g1", "g2", "g3"]);
+  const generation = random.between(1, 4);
+  const claimant = { group, generation, member: random.pick(["m1", "m2"]) };
+  const offset = random.below(end + 3);
+  const consumer = random.below(4);
+  const remark = { metadata: "a remark", leaderEpoch: null };
+  return random.pick<PositionCommand>([
+    { kind: "claim", ...claimant, born: random.below(3) },
+    { kind: "commit", ...claimant, offset },
+    { kind: "commit", ...claimant, offset },
+    { kind: "keep_offset", ...claimant, born: 0, offset, ...remark },
+    { kind: "delete_group", group, below: generation },
+    { kind: "dequeue", consumer, requestId: `r${random.below(4)}`, turn: null },
+    { kind: "dequeue", consumer, requestId: null, turn: random.pick([null, random.below(9)]) },
+    { kind: "delete_consumer", consumer },
+  ]);
 }

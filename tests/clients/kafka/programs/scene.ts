@@ -20,7 +20,7 @@ export function test(name: string, needed: unknown, run: (scene: Scene) => Promi
       await run({
         harness,
         cluster,
-        servers: cluster.brokers.map(({ address }) => address).join(","),
+        servers: cluster.brokerAddresses,
         start: (program, ...args) => harness.startCommand(program, ...args),
         produce: (topic, lines) => cluster.done(["produce", topic], lines.join("\n") + "\n"),
       });

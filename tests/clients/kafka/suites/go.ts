@@ -68,7 +68,7 @@ export const franzGo = goSuite({
   atOnce: 4,
   async serve(harness) {
     const cluster = await QueueCluster.started(harness, { managers: 1 });
-    const seeds = cluster.brokers.map(({ address }) => address).join(",");
+    const seeds = cluster.brokerAddresses;
     // Its default is 500,000 for each of many chains.
     return { KGO_SEEDS: seeds, KGO_TEST_RECORDS: "10000" };
   },

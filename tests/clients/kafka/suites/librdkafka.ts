@@ -74,7 +74,7 @@ export function librdkafka(part: RegExp, atOnce: number): Suite {
     async prepare(harness, only) {
       const cluster = await QueueCluster.started(harness, { managers: 1 });
       const settings = join(harness.temporaryDirectory(), "test.conf");
-      const servers = cluster.brokers.map(({ address }) => address).join(",");
+      const servers = cluster.brokerAddresses;
       Deno.writeTextFileSync(settings, `bootstrap.servers=${servers}\ntest.timeout.multiplier=3\n`);
       const tools = await toolsIn(harness.temporaryDirectory());
       // Its runner chooses tests by their numbers.
