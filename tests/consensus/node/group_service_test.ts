@@ -6,12 +6,16 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { GroupService } from "../../../lib/consensus/node/group_service.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
+import { answerOf } from "../../../lib/consensus/node/turn_batches.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { answerText } from "../multiraft/answer_text.ts";
 import { Echo } from "./echo.ts";
 
-/** A node that leads; `fails` says what becomes of an answer that the machine has given. */
-function leadingNode(fails: (index: number) => TrilogError | null) {
+/**
+ * A node that leads; `fails` says what becomes of an answer that the machine has given. The proposal
+ * with the number `refused` does not reach the machine.
+ */
+function leadingNode(fails: (index: number) => TrilogError | null, refused: number = 0) {
   const clock = new VirtualClock();
   const machine = new Echo();
   const sessions = new SessionMachine(machine);
@@ -20,6 +24,9 @@ function leadingNode(fails: (index: number) => TrilogError | null) {
   const readBarrier = () => Promise.resolve(barriers += 1);
   const propose = (command: Uint8Array) => {
     index += 1;
+    if (index === refused) {
+      return Promise.reject(new TrilogError("not_leader", "Cannot propose: so the test says"));
+    }
     const answer = sessions.apply(command, { index, term: 1, timeMs: index });
     const failure = fails(index);
     return failure === null ? Promise.resolve({ answer }) : Promise.reject(failure);
@@ -49,6 +56,15 @@ Deno.test("commands of a turn make one entry, and a question of the same turn on
   assertEquals([machine.commands, entries()], [texts, 2], "one entry opens the session");
   await clock.settle(Promise.all(texts.map((text) => service.query(utf8(text)))));
   assertEquals(barriers(), 1);
+});
+
+Deno.test("the commands of a call may overtake each other, and their outcomes keep their order", async () => {
+  // Proposal 1 opens the session. The first batch is refused once, the second is not.
+  const { clock, machine, service } = leadingNode(() => null, 2);
+  const texts = Array.from({ length: limits.batchedCommands + 1 }, (_, at) => `c${at}`);
+  const outcomes = await clock.settle(service.commands(texts.map(utf8), 1_000));
+  assertEquals(outcomes.map((outcome) => answerText(answerOf([outcome]))), texts);
+  assertEquals(machine.commands, [texts.at(-1), ...texts.slice(0, -1)]);
 });
 
 const lost = () => new TrilogError("outcome_unknown", "Cannot answer: lost");
