@@ -379,6 +379,14 @@ export const replicaMutants: readonly Mutant[] = [
     killers: ["tests/base/retry_test.ts"],
   },
   {
+    name: "young-request-makes-room",
+    file: "lib/base/recent_requests.ts",
+    find: " || this.oldestAgeMs(timeMs) > limits.requestLeastMemoryMs;",
+    put: " || this.oldestAgeMs(timeMs) >= 0;",
+    breaks: "A request is taken although none may be forgotten for it.",
+    killers: ["tests/base/recent_requests_test.ts"],
+  },
+  {
     name: "window-without-bound",
     file: "lib/consensus/node/session_window.ts",
     find: "return this.last + 1 - this.lowest < this.size;",

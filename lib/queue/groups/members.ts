@@ -17,8 +17,8 @@ import type { GroupsState, GroupTopic } from "../metadata/group_state.ts";
 import { GENERATIONS } from "../metadata/groups.ts";
 import type { KafkaGroup } from "../metadata/kafka_group_records.ts";
 import { decodeMoved, encodeMoved } from "../metadata/moved_groups.ts";
-import { answerOnce } from "../metadata/requests.ts";
-import { type AnsweredRequest, sortedValues } from "../metadata/state.ts";
+import { AnsweredRequests, storedRequest } from "../metadata/requests.ts";
+import { sortedValues } from "../metadata/state.ts";
 import type { CommandOf } from "./commands.ts";
 
 /** The member that all members of a Kafka group are to positions: any may commit for any other. */
@@ -42,7 +42,7 @@ export class HomeMembers implements GroupsState {
   readonly topics = new Map<string, GroupTopic>();
   readonly groups = new Map<string, ConsumerGroup>();
   readonly kafkaGroups = new Map<string, KafkaGroup>();
-  readonly requests = new Map<string, AnsweredRequest>();
+  readonly requests = new AnsweredRequests();
   /** Whether the home has taken over what the managers had. */
   isWhole = false;
   /** The last epoch of the home that has begun here. */
@@ -66,7 +66,7 @@ export class HomeMembers implements GroupsState {
       if (command === undefined) {
         throw new TrilogError("malformed", "Cannot change groups: there is no such command");
       }
-      return answerOnce(this, requestId, name, context.timeMs, () => {
+      return this.requests.once(requestId, name, context.timeMs, () => {
         const decoded = command.fields.decode(fields, name, levelOf(context));
         return encodeSuccess(command.answer.encode(command.apply(this, decoded, context)));
       });
@@ -193,7 +193,7 @@ export class HomeMembers implements GroupsState {
       groups: sortedValues(this.groups).map((group) =>
         encodeMoved(group, this.kafkaGroups.get(group.name) ?? null)
       ),
-      requests: [...this.requests].map(([requestId, answered]) => ({ requestId, ...answered })),
+      requests: this.requests.stored(),
     });
   }
 
@@ -203,9 +203,7 @@ export class HomeMembers implements GroupsState {
     members.learn(stored);
     members.adopt({ ...stored, isFirst: true, isLast: stored.isWhole });
     members.epoch = stored.epoch;
-    for (const { requestId, answer, ...answered } of stored.requests) {
-      members.requests.set(requestId, { ...answered, answer: answer.slice() });
-    }
+    members.requests.load(stored.requests);
     return members;
   }
 }
@@ -217,10 +215,5 @@ const storedMembers = t.record({
   version: t.whole,
   topics: t.list(t.record({ name: t.name, partitions: t.list(t.token) })),
   groups: t.list(t.binary),
-  requests: t.list(t.record({
-    requestId: t.text,
-    command: t.token,
-    answer: t.binary,
-    timeMs: t.whole,
-  })),
+  requests: t.list(storedRequest),
 });

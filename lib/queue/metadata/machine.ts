@@ -30,7 +30,6 @@ import { place, rearrange } from "./moves.ts";
 import { recover } from "./recoveries.ts";
 import { report } from "./reports.ts";
 import { forget, noteUses, register, retireConsumer } from "./registrations.ts";
-import { answerOnce } from "./requests.ts";
 import { type Items, type Section, sections } from "./sections.ts";
 import { keepSilences } from "./silences.ts";
 import { HOMES_SINCE } from "../protocol/work.ts";
@@ -192,7 +191,7 @@ export class MetadataMachine implements StateMachine {
       throw malformed("there is no such command");
     }
     const { timeMs } = context;
-    return answerOnce(this.current, requestId, command.name, timeMs, () => {
+    return this.current.requests.once(requestId, command.name, timeMs, () => {
       if (level >= HOMES_SINCE && ofGroups.has(command)) throw moved();
       const fields = command.fields.decode(packedFields, command.name, level);
       const apply = () => command.apply(this.current, fields, context);

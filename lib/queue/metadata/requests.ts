@@ -1,85 +1,59 @@
 /**
  * MACHINE. Exactly-once for operators and scripts: a command that carries a request id and succeeds
  * leaves its answer behind, and the same request again gets that answer. A refusal changed nothing
- * and is not kept: the repeat is judged again. Answers are kept in log order for
- * `limits.requestMemoryMs`. Where there are too many, those older than
- * `limits.requestLeastMemoryMs` go earlier; where none is that old, a new request is refused,
- * because a repeat of a forgotten one would be carried out twice.
+ * and is not kept: the repeat is judged again.
  */
 
+import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { AnsweredRequest, MetadataState } from "./state.ts";
+import { RecentRequests } from "../../base/recent_requests.ts";
 
-type Remembering = Pick<MetadataState, "requests">;
+export const storedRequest = t.record({
+  requestId: t.text,
+  command: t.token,
+  answer: t.binary,
+  /** Stamp of its entry, milliseconds since 1970; 0 where an earlier version stored it. */
+  timeMs: t.whole,
+});
+export type StoredRequest = t.Decoded<typeof storedRequest>;
 
-/**
- * The answer to a request, which `run` makes unless there is one already. Without an id there is
- * nothing to remember.
- */
-export function answerOnce(
-  state: Remembering,
-  requestId: string,
-  command: string,
-  timeMs: number,
-  run: () => Uint8Array,
-): Uint8Array {
-  const repeated = repeatedAnswer(state, requestId, command);
-  if (repeated !== null) return repeated;
-  if (requestId === "") return run();
-  requireRoom(state, timeMs);
-  const answer = run();
-  rememberAnswer(state, requestId, { command, answer, timeMs });
-  return answer;
-}
-
-/** The answer given to this request before, or null; throws where another command has its id. */
-function repeatedAnswer(
-  state: Remembering,
-  requestId: string,
-  command: string,
-): Uint8Array | null {
-  const answered = state.requests.get(requestId);
-  if (answered === undefined) return null;
-  if (answered.command !== command) {
-    throw new TrilogError(
-      "invalid_argument",
-      `Cannot apply ${command}: request ${requestId} was used for ${answered.command}`,
-    );
+export class AnsweredRequests extends RecentRequests<string, StoredRequest> {
+  constructor() {
+    super(limits.requestAnswers);
   }
-  return answered.answer;
-}
 
-/** Throws `overloaded` where the answer to one more request could not be remembered. */
-function requireRoom(state: Remembering, timeMs: number): void {
-  if (state.requests.size < limits.requestAnswers) return;
-  if (isOlderThan(oldestOf(state), limits.requestLeastMemoryMs, timeMs)) return;
-  throw new TrilogError(
-    "overloaded",
-    `Cannot apply request: ${limits.requestAnswers} were taken within ` +
-      `${limits.requestLeastMemoryMs / 1_000} seconds and must be remembered`,
-  );
-}
-
-/** Keeps an answer, and forgets those whose time is over. */
-function rememberAnswer(
-  state: Remembering,
-  requestId: string,
-  answered: AnsweredRequest,
-): void {
-  const { requests } = state;
-  requests.set(requestId, answered);
-  for (const [id, { timeMs }] of requests) {
-    const isOver = isOlderThan(timeMs, limits.requestMemoryMs, answered.timeMs);
-    if (!isOver && requests.size <= limits.requestAnswers) return;
-    requests.delete(id);
+  /**
+   * The answer to a request, which `run` makes unless there is one already. Without an id there is
+   * nothing to remember. Throws where another command has the id, and `overloaded` without room.
+   */
+  once(requestId: string, command: string, timeMs: number, run: () => Uint8Array): Uint8Array {
+    if (requestId === "") return run();
+    const first = this.get(requestId);
+    if (first?.command === command) return first.answer;
+    if (first !== undefined) {
+      const state = `request ${requestId} was used for ${first.command}`;
+      throw new TrilogError("invalid_argument", `Cannot apply ${command}: ${state}`);
+    }
+    if (!this.hasRoom(timeMs)) {
+      const state = `${limits.requestAnswers} were taken within ` +
+        `${limits.requestLeastMemoryMs / 1_000} seconds and must be remembered`;
+      throw new TrilogError("overloaded", `Cannot apply request: ${state}`);
+    }
+    const answer = run();
+    this.remember(requestId, { requestId, command, answer, timeMs });
+    return answer;
   }
-}
 
-function oldestOf({ requests }: Remembering): number {
-  return requests.values().next().value?.timeMs ?? 0;
-}
+  /** In log order, since the oldest is dropped first. */
+  stored(): StoredRequest[] {
+    return Array.from(this.entries(), ([, request]) => request);
+  }
 
-function isOlderThan(timeMs: number, ageMs: number, nowMs: number): boolean {
-  return nowMs - timeMs > ageMs;
+  load(stored: readonly StoredRequest[]): void {
+    for (const request of stored) {
+      // The decoded answer is a view into the whole snapshot, which must not be kept alive by it.
+      this.restore(request.requestId, { ...request, answer: request.answer.slice() });
+    }
+  }
 }

@@ -16,6 +16,7 @@ import { kafkaGroupCodec } from "./kafka_group_records.ts";
 import { nodeNumber } from "../protocol/node_numbers.ts";
 import { topicOptions as optionsCodec } from "../protocol/topic_options.ts";
 import { registrationCodec } from "./registration_records.ts";
+import { type StoredRequest, storedRequest } from "./requests.ts";
 import { ownCopy } from "./users.ts";
 import {
   brokerCodec,
@@ -106,17 +107,6 @@ const tombstones = listSection(
   (state, tombstone) => state.setTombstone(tombstone),
 );
 
-const storedRequest = t.record({
-  requestId: t.text,
-  command: t.token,
-  answer: t.binary,
-  timeMs: t.whole,
-});
-type StoredRequest = t.Decoded<typeof storedRequest>;
-
-const storedRequests = t.list(
-  storedRequest,
-);
 /** As they were stored before they were forgotten by age. */
 const undatedRequests = t.list(
   t.record<Omit<StoredRequest, "timeMs">>({
@@ -126,24 +116,16 @@ const undatedRequests = t.list(
   }),
 );
 
-/** In log order, since the oldest is dropped first. */
 const requests: Section = {
   name: "requests",
   version: 2,
   oldestVersion: 1,
-  save: (state) =>
-    new Encoded(
-      storedRequest,
-      [...state.requests].map(([requestId, answered]) => ({ requestId, ...answered })),
-    ),
+  save: (state) => new Encoded(storedRequest, state.requests.stored()),
   load(state, saved, version) {
     const loaded = version === 1
       ? undatedRequests.decode(saved, "requests section").map((one) => ({ ...one, timeMs: 0 }))
-      : storedRequests.decode(saved, "requests section");
-    for (const { requestId, answer, ...answered } of loaded) {
-      // The decoded answer is a view into the whole snapshot, which must not be kept alive by it.
-      state.requests.set(requestId, { ...answered, answer: answer.slice() });
-    }
+      : t.list(storedRequest).decode(saved, "requests section");
+    state.requests.load(loaded);
   },
 };
 

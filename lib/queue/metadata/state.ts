@@ -15,6 +15,7 @@ import type { ConsumerGroup } from "./group_records.ts";
 import type { KafkaGroup } from "./kafka_group_records.ts";
 import { Moments } from "./moments.ts";
 import type { Registration } from "./registration_records.ts";
+import { AnsweredRequests } from "./requests.ts";
 import { HOMES_TOPIC } from "../protocol/work.ts";
 
 export const brokerCodec = t.record({
@@ -109,14 +110,6 @@ export const recoveryCodec = t.record({
 /** A partition that was recovered with loss; see `recoveries.ts`. */
 export type Recovery = t.Decoded<typeof recoveryCodec>;
 
-/** The answer to a request that its sender may repeat; see `requests.ts`. */
-export interface AnsweredRequest {
-  /** Stamp of its entry, milliseconds since 1970; 0 where an earlier version stored it. */
-  readonly timeMs: number;
-  readonly command: string;
-  readonly answer: Uint8Array;
-}
-
 /** A partition with the topic it belongs to. */
 export interface PlacedPartition {
   readonly topic: Topic;
@@ -144,6 +137,7 @@ type ForReaders<Part> = Part extends Map<infer Key, infer Value> ? ReadonlyMap<K
   : Part extends Set<infer Item> ? ReadonlySet<Item>
   : Part extends (infer Item)[] ? readonly Item[]
   : Part extends Moments ? Pick<Moments, "list">
+  : Part extends AnsweredRequests ? Pick<AnsweredRequests, "size" | "has" | "get" | "stored">
   : Part;
 
 /** The state for readers: only the command files change it. */
@@ -171,7 +165,7 @@ export class MetadataState {
   /** Stamps of deletions that this manager has applied, by name: no part of the state. */
   readonly deletedTopics = new Map<string, number>();
   readonly tombstones = new Map<string, Tombstone>();
-  readonly requests = new Map<string, AnsweredRequest>();
+  readonly requests = new AnsweredRequests();
   /** By id, which is the order in which they were made. */
   readonly producers = new Map<number, Registration>();
   readonly consumers = new Map<number, Registration>();

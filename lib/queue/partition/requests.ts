@@ -2,16 +2,13 @@
  * Recognises the repeats of requests with a single batch, such as those of the HTTP API: each has a
  * producer id of its own, made from its request id (`ONE_BATCH_PRODUCERS_FROM`). A repeat gets the
  * first request's answer.
- *
- * A request is forgotten after `limits.requestMemoryMs`, by the stamps of the log. Where there are
- * too many, those older than `limits.requestLeastMemoryMs` go earlier; where none is that old, a
- * new request is refused, because a repeat of a forgotten one would be stored twice.
  */
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
+import { RecentRequests } from "../../base/recent_requests.ts";
 import { type BatchHeader, ONE_BATCH_PRODUCERS_FROM } from "../batch/batch_header.ts";
 import { VarintReader, writeVarlong } from "../batch/varint.ts";
 import { outOfOrder, storedProducers } from "./producers.ts";
@@ -22,14 +19,13 @@ export interface RememberedRequest {
   readonly timeMs: number;
 }
 
-const { requestMemoryMs: memory, requestLeastMemoryMs: least } = limits;
 /** What one request takes at most as it is stored: three varlongs. */
 const REQUEST_BYTES = 30;
 export const MOST_REQUESTS = Math.floor(limits.partitionRequestsBytes / REQUEST_BYTES);
 
 export class RequestTable {
-  /** By producer id without its base, in the order of the log. */
-  private requests = new Map<number, RememberedRequest>();
+  /** By producer id without its base. */
+  private readonly requests = new RecentRequests<number, RememberedRequest>(MOST_REQUESTS);
 
   get size(): number {
     return this.requests.size;
@@ -51,22 +47,18 @@ export class RequestTable {
 
   /** Throws `overloaded` where the request is new and has no room. */
   requireRoom({ producerId }: BatchHeader, timeMs: number): void {
-    if (this.requests.size < MOST_REQUESTS || this.oldestIsOlderThan(least, timeMs)) return;
+    if (this.requests.hasRoom(timeMs)) return;
     if (this.requests.has(producerId - ONE_BATCH_PRODUCERS_FROM)) return;
     throw new TrilogError(
       "overloaded",
       `Cannot append message: the partition took ${MOST_REQUESTS} requests within ` +
-        `${least / 1_000} seconds and must remember them`,
+        `${limits.requestLeastMemoryMs / 1_000} seconds and must remember them`,
     );
   }
 
   /** Remembers a batch that `check` accepted. */
   accept({ producerId }: BatchHeader, baseOffset: number, timeMs: number): void {
-    this.requests.set(producerId - ONE_BATCH_PRODUCERS_FROM, { baseOffset, timeMs });
-    while (this.oldestIsOlderThan(memory, timeMs)) this.forgetOldest();
-    while (this.requests.size > MOST_REQUESTS && this.oldestIsOlderThan(least, timeMs)) {
-      this.forgetOldest();
-    }
+    this.requests.remember(producerId - ONE_BATCH_PRODUCERS_FROM, { baseOffset, timeMs });
   }
 
   /** Packed without objects: there may be hundreds of thousands. */
@@ -75,7 +67,7 @@ export class RequestTable {
     let at = 0;
     let offset = 0;
     let stampMs = 0;
-    for (const [id, { baseOffset, timeMs }] of this.requests) {
+    for (const [id, { baseOffset, timeMs }] of this.requests.entries()) {
       at = writeVarlong(bytes, at, id);
       at = writeVarlong(bytes, at, baseOffset - offset);
       at = writeVarlong(bytes, at, timeMs - stampMs);
@@ -96,7 +88,7 @@ export class RequestTable {
       const id = reader.varlong();
       baseOffset += reader.varlong();
       timeMs += reader.varlong();
-      table.requests.set(id, { baseOffset, timeMs });
+      table.requests.restore(id, { baseOffset, timeMs });
     }
     return table;
   }
@@ -107,17 +99,8 @@ export class RequestTable {
     for (
       const { id, batches: [{ baseOffset, timeMs }] } of storedProducers.decode(packed, "requests")
     ) {
-      table.requests.set(id - ONE_BATCH_PRODUCERS_FROM, { baseOffset, timeMs });
+      table.requests.restore(id - ONE_BATCH_PRODUCERS_FROM, { baseOffset, timeMs });
     }
     return table;
-  }
-
-  private oldestIsOlderThan(ageMs: number, timeMs: number): boolean {
-    const oldest = this.requests.values().next().value;
-    return oldest !== undefined && timeMs - oldest.timeMs > ageMs;
-  }
-
-  private forgetOldest(): void {
-    this.requests.delete(this.requests.keys().next().value!);
   }
 }

@@ -178,11 +178,13 @@ Deno.test("remembered requests are bounded, and none is forgotten within a minut
   restored.restore(cluster.machine.snapshot());
   for (const { requests } of [cluster.machine.state, restored.state]) {
     assertEquals(requests.size, limits.requestAnswers);
-    assertEquals([...requests.keys()].slice(0, 2), ["q1", "q2"]);
+    assertEquals(requests.stored().slice(0, 2).map(({ requestId }) => requestId), ["q1", "q2"]);
   }
   cluster.index += limits.requestMemoryMs;
   ask("newest");
-  assertEquals([...cluster.machine.state.requests.keys()], ["newest"]);
+  assertEquals(cluster.machine.state.requests.stored().map(({ requestId }) => requestId), [
+    "newest",
+  ]);
 });
 
 Deno.test("malformed commands are refused and change nothing", () => {
