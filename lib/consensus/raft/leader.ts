@@ -6,7 +6,7 @@
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { advanceCommit, appendEntry, appendMembership, uncommittedBytes } from "./commit.ts";
 import { type Core, Leadership } from "./core.ts";
-import { broadcastHeartbeat } from "./heartbeat.ts";
+import { broadcastHeartbeat, spareHeartbeat } from "./heartbeat.ts";
 import { renewDeadlineMs } from "./lease.ts";
 import { enterMembership, isJoint, targetFault } from "./membership.ts";
 import { quorumValue } from "./quorum.ts";
@@ -133,6 +133,7 @@ export function transferLeadership(core: Core, to: ReplicaId): void {
 /** Everything that this turn's inputs make the leader send. */
 export function flushLeader(core: Core, leadership: Leadership): void {
   if (leadership.roundWanted || needsRound(core, leadership)) broadcastHeartbeat(core, leadership);
+  else spareHeartbeat(core, leadership);
   replicate(core, leadership);
 }
 

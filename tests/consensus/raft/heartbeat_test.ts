@@ -1,0 +1,71 @@
+import { assert, assertEquals } from "@std/assert";
+import type { RaftOptions } from "../../../lib/consensus/raft/types.ts";
+import { ELECTION_MS, HEARTBEAT_MS } from "./disks.ts";
+import { Cluster } from "./harness.ts";
+
+const RUN_MS = 10 * ELECTION_MS;
+
+interface Run {
+  readonly options?: Partial<RaftOptions>;
+  readonly crowdMs?: number;
+  /** Time between two commands; null: only one. */
+  readonly everyMs: number | null;
+  /** The followers' disks answer no more. */
+  readonly isStalled?: boolean;
+}
+
+/** The heartbeats that one follower gets. Whatever their number, the leader stays. */
+function countHeartbeats({ options = {}, crowdMs = 0, everyMs, isStalled }: Run): number {
+  const cluster = new Cluster({ options });
+  cluster.elect("1");
+  cluster.propose("1", "first");
+  cluster.advance(ELECTION_MS / 2);
+  const { term } = cluster.status("1");
+  let count = 0;
+  cluster.onDeliver = ({ kind, to }) => count += Number(kind === "heartbeat_request" && to === "2");
+  if (isStalled) cluster.sync = () => {};
+  for (let atMs = 0; atMs < RUN_MS; atMs += 1) {
+    cluster.nowMs += 1;
+    if (everyMs !== null && atMs % everyMs === 0) cluster.propose("1", "next");
+    cluster.settle();
+    // Only the leader's process has many groups.
+    cluster.step("1", { kind: "tick", starvation: { lateMs: 0, patienceMs: crowdMs, crowdMs } });
+    for (const id of ["2", "3"]) cluster.step(id, { kind: "tick" });
+    cluster.settle();
+    assertEquals(["1", "2", "3"].map((id) => cluster.status(id).leader), ["1", "1", "1"]);
+  }
+  assertEquals(cluster.status("1").term, term);
+  return count;
+}
+
+function assertAbout(count: number, pauseMs: number): void {
+  const usual = RUN_MS / pauseMs;
+  assert(count >= 0.8 * usual && count <= usual + 1, `${count} heartbeats, not about ${usual}`);
+}
+
+Deno.test("entries take the place of heartbeats, but for one in each timeout", () => {
+  assertAbout(countHeartbeats({ everyMs: null }), HEARTBEAT_MS);
+  assertAbout(countHeartbeats({ everyMs: 5 }), ELECTION_MS);
+});
+
+Deno.test("a busy leader whose followers' disks stall goes on with heartbeats, and stays", () => {
+  const options = { maxInflightMessages: 1_000 };
+  for (const everyMs of [5, HEARTBEAT_MS - 1]) {
+    const count = countHeartbeats({ options, everyMs, isStalled: true });
+    assert(count >= RUN_MS / (2 * HEARTBEAT_MS), `${count} heartbeats`);
+  }
+});
+
+Deno.test("no heartbeat is spared that a lease needs, or that would be late for check-quorum", () => {
+  assertAbout(
+    countHeartbeats({ options: { leaseMs: 2 * HEARTBEAT_MS }, everyMs: 5 }),
+    HEARTBEAT_MS,
+  );
+  const heartbeatMs = ELECTION_MS / 2;
+  const rare = { options: { heartbeatMs }, everyMs: heartbeatMs - 1, isStalled: true };
+  assertAbout(countHeartbeats(rare), heartbeatMs);
+});
+
+Deno.test("among many groups heartbeats are rarer, and in time for a follower with few", () => {
+  assertAbout(countHeartbeats({ crowdMs: 8 * ELECTION_MS, everyMs: null }), ELECTION_MS / 3);
+});
