@@ -5,21 +5,25 @@ import type { Clock, Timer } from "./clock.ts";
 /** The runtime's timers take 31 bits, some 24 days; a longer one would fire at once. */
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
-/** Work that is repeated at multiples of this is due at multiples of it. */
-const SHARED_MS = 50;
+/** Work that is repeated at multiples of this is due at multiples of it: the shared moments. */
+const SHARED_MS = 100;
+/** Timers that are due so shortly before a shared moment wait for it. */
+const JOINING_MS = 1;
 
 export const systemClock: Clock = {
   /** Begins at 0 with the process. */
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs: number, run: () => void): Timer {
-    const id = setTimeout(run, Math.min(delayMs, LONGEST_TIMER_MS));
-    return { cancel: () => clearTimeout(id) };
+    const dueMs = performance.now() + delayMs;
+    const momentMs = Math.ceil(dueMs / SHARED_MS) * SHARED_MS;
+    if (momentMs - dueMs > JOINING_MS || delayMs < SHARED_MS / 2) return timeout(delayMs, run);
+    return joinMoment(momentMs, run);
   },
   sharedDelay(delayMs) {
     if (delayMs < SHARED_MS || delayMs % SHARED_MS !== 0) return delayMs;
     const nowMs = performance.now();
-    return Math.round((nowMs + delayMs) / SHARED_MS) * SHARED_MS - nowMs;
+    return Math.round((nowMs + delayMs) / SHARED_MS) * SHARED_MS - JOINING_MS / 2 - nowMs;
   },
   // setTimeout(0) costs 2 ms under Deno, setImmediate 3 us.
   nextTurn(run, withInput = false) {
@@ -27,6 +31,35 @@ export const systemClock: Clock = {
     else setImmediate(run);
   },
 };
+
+function timeout(delayMs: number, run: () => void): Timer {
+  const id = setTimeout(run, Math.min(delayMs, LONGEST_TIMER_MS));
+  return { cancel: () => clearTimeout(id) };
+}
+
+const moments = new Map<number, { readonly calls: Set<() => void>; readonly timer: Timer }>();
+
+/** One timer for all that is due at a moment: the runtime would wake for each, 2 ms apart. */
+function joinMoment(momentMs: number, run: () => void): Timer {
+  const { calls, timer } = moments.get(momentMs) ?? {
+    calls: new Set<() => void>(),
+    timer: timeout(momentMs - performance.now(), () => {
+      moments.delete(momentMs);
+      for (const call of calls) call();
+    }),
+  };
+  moments.set(momentMs, { calls, timer });
+  // The same function may wait twice.
+  const call = () => run();
+  calls.add(call);
+  return {
+    cancel() {
+      if (!calls.delete(call) || calls.size > 0) return;
+      timer.cancel();
+      moments.delete(momentMs);
+    },
+  };
+}
 
 /**
  * While there is always work, Deno looks only once in so many turns whether the network has input

@@ -8,6 +8,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
+import { sparingPauseMs } from "../raft/heartbeat.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { Campaigns } from "./campaigns.ts";
 import { HeartbeatCoalescer } from "./heartbeat_coalescing.ts";
@@ -48,7 +49,8 @@ export class Ticker {
   readonly returns: Returns = new Returns((replica) => this.beats.wake(replica));
   /** Time between two ticks while any replica has them. */
   private readonly everyMs: number;
-  private readonly heartbeatMs: number;
+  /** The same while none has: waking costs more than a beat, so these are rarer then. */
+  private readonly restingMs: number;
   /** Replicas that tick. */
   private readonly active = new Set<Replica>();
   /** Those that began to tick since {@link takeWoken}. */
@@ -63,8 +65,8 @@ export class Ticker {
     const { self, clock, heartbeatMs, electionTimeoutMs: timeoutMs } = options;
     this.clock = clock;
     this.electionTimeoutMs = timeoutMs;
-    this.heartbeatMs = heartbeatMs;
     this.everyMs = Math.max(MIN_TICK_MS, heartbeatMs / TICKS_PER_HEARTBEAT);
+    this.restingMs = Math.max(this.everyMs, sparingPauseMs(options));
     const longestPatienceMs = PATIENCE_TIMEOUTS * timeoutMs;
     this.lateness = new Lateness(this.everyMs, longestPatienceMs, clock.monotonicMs());
     this.marks = new LogMarks(this.active, this.everyMs);
@@ -93,9 +95,7 @@ export class Ticker {
   /** Plans the next tick, and gives the time until then. While all rest, only beats are due. */
   plan(): number {
     const rests = this.active.size === 0 && this.campaigns.isIdle;
-    return this.lateness.plannedMs = rests
-      ? Math.max(this.heartbeatMs, this.everyMs)
-      : this.everyMs;
+    return this.lateness.plannedMs = rests ? this.restingMs : this.everyMs;
   }
 
   /** A replica ticks from now on. */

@@ -8,6 +8,7 @@
 
 import type { Clock, Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { every } from "../../base/periodic.ts";
 import { Channel } from "./channels.ts";
 import type { Connection } from "./connection.ts";
 
@@ -21,14 +22,14 @@ const MAX_UNANSWERED = 3;
  * was itself stopped for a while must not blame the others.
  */
 export class LinkProbe {
-  private timer: Timer;
+  private readonly timer: Timer;
   private unanswered = 0;
   /** Bytes that waited, and those the socket had taken, at the last ping. */
   private queued = 0;
   private taken = 0;
 
-  constructor(private readonly connection: Connection, private readonly clock: Clock) {
-    this.timer = clock.after(PROBE_INTERVAL_MS, () => this.ping());
+  constructor(private readonly connection: Connection, clock: Clock) {
+    this.timer = every(clock, PROBE_INTERVAL_MS, () => this.ping());
   }
 
   answered(): void {
@@ -47,12 +48,11 @@ export class LinkProbe {
     if (this.unanswered >= MAX_UNANSWERED) {
       const state = "the other side does not answer";
       connection.abort(new TrilogError("connection_closed", `Cannot use connection: ${state}`));
-      return;
+      return this.stop();
     }
     this.unanswered += 1;
     this.queued = connection.queuedBytes;
     this.taken = taken;
     connection.send([Channel.ping]);
-    this.timer = this.clock.after(PROBE_INTERVAL_MS, () => this.ping());
   }
 }

@@ -74,7 +74,7 @@ export interface HomesOptions {
 const REQUEST_MS = 5_000;
 const CLOSE_MS = 2_500;
 /** How often leaderships are looked at that have begun, or ended. */
-const LOOK_MS = 250;
+const LOOK_MS = 200;
 
 /** One leadership of a home. */
 interface Led {

@@ -110,8 +110,9 @@ export class BrokerService {
     // Half of the caller's time is left for the barrier.
     const waitMs = Math.min(request.maxWaitMs, call.deadlineMs / 2);
     if (nothingNew() && waitMs > 0) await this.placements.wait(() => true, waitMs);
-    // Tombstones are in what follows: a deposed leader must not hand them out.
-    await leadership.barrier(call);
+    // Assignments hold tombstones: a deposed leader must not hand them out. Without any, a barrier
+    // would only keep the managers' group from resting.
+    if (!nothingNew()) await leadership.barrier(call);
     leadership.require("answer heartbeat");
     this.refuseUnknown(replicaId);
     return {

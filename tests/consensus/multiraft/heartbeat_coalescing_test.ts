@@ -33,8 +33,8 @@ Deno.test("quiescent groups cost a beat per pair of processes and nothing per gr
   await cluster.run(10_000);
   assert(everyReplica(cluster, (replica) => replica.quiescent), "all still rest");
   const perSecond = (cluster.scheduler.steps - stepsBefore) / 10;
-  // Three tickers of 20 a second, and at most six directions of 20 beats with replies.
-  assert(perSecond < 400, `${perSecond} events a second`);
+  // Three tickers of 10 a second, and at most six directions of 10 beats with replies.
+  assert(perSecond < 200, `${perSecond} events a second`);
 });
 
 Deno.test("no term begins while groups rest", async () => {

@@ -85,6 +85,14 @@ Deno.test("a heartbeat brings assignments that are newer, and none that are know
   assertEquals((await managers.heartbeat("b1", known)).assignments, null);
 });
 
+Deno.test("only a heartbeat's answer with assignments waits for a quorum", async () => {
+  using managers = await managersWith(3);
+  const known = { assignmentVersion: (await managers.heartbeat("b1")).assignments!.version };
+  managers.quorum = false;
+  assertEquals((await managers.heartbeat("b1", known)).assignments, null);
+  await rejectsWith("unavailable", () => managers.heartbeat("b1"));
+});
+
 Deno.test("a held heartbeat is answered when assignments change, else after its wait", async () => {
   using managers = await managersWith(3);
   const first = await managers.heartbeat("b1");

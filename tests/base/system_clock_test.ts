@@ -1,0 +1,29 @@
+import { assert, assertEquals } from "@std/assert";
+import { sleep } from "../../lib/base/clock.ts";
+import { systemClock as clock } from "../../lib/base/system_clock.ts";
+
+const shared = (run: () => void) => clock.after(clock.sharedDelay!(100), run);
+
+Deno.test("timers of a shared moment all run, but those that are cancelled, also by each other", async () => {
+  const ran: string[] = [];
+  const twice = () => ran.push("twice");
+  shared(() => ran.push("alone")).cancel();
+  const rivals = [1, 0].map((other) =>
+    shared(() => {
+      rivals[other].cancel();
+      ran.push("rival");
+    })
+  );
+  shared(twice);
+  shared(twice).cancel();
+  await sleep(clock, 200);
+  assertEquals(ran.sort(), ["rival", "twice"]);
+});
+
+Deno.test("a timer that is due at a shared moment, years from now, does not run at once", async () => {
+  let hasRun = false;
+  const timer = clock.after(clock.sharedDelay!(1e11), () => hasRun = true);
+  await sleep(clock, 20);
+  timer.cancel();
+  assert(!hasRun);
+});
