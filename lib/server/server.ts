@@ -84,10 +84,8 @@ export function startServer(options: ServerOptions): StartedServer {
   }
   serveBoth(process.rpc, broker.process.rpc);
   const { ready } = manager;
-  // The first answer to a heartbeat follows the registration, and brings the broker's partitions.
-  let isHeard = false;
-  void broker.levelHeard.promise.then(() => isHeard = true);
-  const http = options.openHttp({ process, access, managers, ready, isRegistered: () => isHeard });
+  const isRegistered = () => broker.isRegistered;
+  const http = options.openHttp({ process, access, managers, ready, isRegistered });
   const advice = adviseToJoin(node, options);
   if (options.maxLevel === 1) options.logger.warn("with --max-level 1 topics need three servers");
   void refuseOtherCluster(node, options);

@@ -262,3 +262,19 @@ processes.test("an HTTP port that others can reach needs a token, one that is ta
   assertEquals(taken.code, 2);
   assert(taken.stderr.includes("Cannot serve HTTP"), taken.stderr);
 });
+
+processes.test("a broker with --http is ready when it is registered, and one with a taken name is not", async (harness) => {
+  const [own, twins] = [freePort(), freePort()].map((port) => `127.0.0.1:${port}`);
+  const cluster = new QueueCluster(harness, {
+    managers: 1,
+    brokers: 1,
+    brokerFlags: ["--http", own],
+  });
+  const isWell = (http: string, line: string) =>
+    eventually(line, async () => (await ask(http, line).catch(() => null))?.ready || null);
+  await isWell(own, "GET /health/ready");
+  const place = ["--listen", `127.0.0.1:${freePort()}`, "--data", harness.temporaryDirectory()];
+  harness.start("broker", "--id", "b1", ...place, "--managers", cluster.bootstrap, "--http", twins);
+  await isWell(twins, "GET /health");
+  assertEquals((await ask(twins, "GET /health/ready")).http, 503);
+});

@@ -103,6 +103,8 @@ export class Broker {
   level = FIRST_LEVEL;
   /** Resolved when they have first said it. */
   readonly levelHeard = deferred<void>();
+  /** A heartbeat was answered: this broker is registered, and knows its partitions. */
+  isRegistered = false;
   private readonly timers: Timer[] = [];
   private readonly rounds = new UpkeepRounds();
   private stopping = false;
@@ -207,6 +209,7 @@ export class Broker {
       onLevel: (level) => {
         this.level = Math.max(this.level, level);
         this.levelHeard.resolve();
+        this.isRegistered = true;
       },
       onRefused: (error) => this.fatal(error),
     });

@@ -25,7 +25,7 @@ export interface Observation {
   readonly name: string;
   /** Resolves when a quorum has confirmed a read of this manager; rejects with `unavailable`. */
   ready(deadlineMs: number): Promise<void>;
-  /** Whether the broker beside this manager is registered, where there is one. */
+  /** Whether the broker of this process is registered, where it has one. */
   readonly isRegistered?: (() => boolean) | undefined;
   /** What the server at an address counts. */
   metrics(address: string, deadlineMs: number): Promise<readonly MetricFamily[]>;

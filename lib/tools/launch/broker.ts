@@ -49,6 +49,7 @@ export function runBroker(
       process: broker.process,
       access: broker.access,
       managers,
+      isRegistered: () => broker.isRegistered,
     });
     starterEnded(terminal).then(() => onFatal(new TrilogError("cancelled", STARTER_GONE)));
     return {
