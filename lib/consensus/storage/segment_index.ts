@@ -41,6 +41,11 @@ export interface IndexedMembership {
   readonly membership: Membership;
 }
 
+interface Point {
+  readonly index: Index;
+  readonly position: number;
+}
+
 export class Run {
   last: Index;
   /** Position after the record of `last`, or after records that were superseded since. */
@@ -49,6 +54,8 @@ export class Run {
   readonly pointIndexes: Index[] = [];
   readonly pointPositions: number[] = [];
   memberships: IndexedMembership[] = [];
+  /** The record that was read last: a consumer at the log's end would else walk for each message. */
+  lastRead: Point | null = null;
 
   constructor(readonly segment: number, readonly term: Term, readonly first: Index) {
     this.last = first - 1;
@@ -65,14 +72,14 @@ export class Run {
     this.end = end;
   }
 
-  /** The entry from whose position a walk meets the record of `index`. */
-  indexBefore(index: Index): Index {
-    return this.pointIndexes[lastAtMost(this.pointIndexes, index)];
-  }
-
-  /** The position of that entry. */
-  positionBefore(index: Index): number {
-    return this.pointPositions[lastAtMost(this.pointIndexes, index)];
+  /** The nearest known record from which a walk meets that of `index`. */
+  pointBefore(index: Index): Point {
+    const slot = lastAtMost(this.pointIndexes, index);
+    const { lastRead } = this;
+    const isNearer = lastRead !== null && lastRead.index <= index &&
+      lastRead.index > this.pointIndexes[slot];
+    if (isNearer) return lastRead;
+    return { index: this.pointIndexes[slot], position: this.pointPositions[slot] };
   }
 
   endAt(last: Index): void {

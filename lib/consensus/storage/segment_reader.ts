@@ -103,8 +103,7 @@ export class SegmentFiles {
   private readRun(segment: Segment, run: Run, from: Index, gathering: Gathering): boolean {
     const { path } = segment;
     const reader = new RecordReader(segment.file, path, segment.seed, run.end, 0);
-    let expected = run.indexBefore(from);
-    let position = run.positionBefore(from);
+    let { index: expected, position } = run.pointBefore(from);
     while (expected <= run.last) {
       // The record that does not fit any more must not cost a whole window.
       const wantedBytes = Math.max(0, gathering.maxBytes - gathering.bytes) + LEAST_WINDOW_BYTES;
@@ -126,6 +125,7 @@ export class SegmentFiles {
         ? take(entryIn(record), record.payload.length, gathering)
         : takeEmptied(record, Math.max(from, record.index), expected, gathering);
       if (!gathered) return false;
+      run.lastRead = { index: record.index, position: record.position };
     }
     return true;
   }

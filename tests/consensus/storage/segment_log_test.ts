@@ -127,6 +127,24 @@ Deno.test("a read takes little more from the disk than it was asked for", () => 
   assert(disk.bytesRead - before < 1_100_000, `${disk.bytesRead - before} bytes were read`);
 });
 
+Deno.test("readers at the end read little more than what is new, and others go back", () => {
+  const disk = new JournalDisk();
+  const log = openLog(disk, { segmentBytes: 4_000_000 });
+  for (let index = 1; index <= 300; index += 1) {
+    log.append(null, [command(index, 1, 100)]);
+    const before = disk.bytesRead;
+    for (const _ of ["one", "other"]) assertEquals(log.read(index, 1e6), [command(index, 1, 100)]);
+    assert(disk.bytesRead - before < 500, `${disk.bytesRead - before} bytes were read`);
+  }
+  assertEquals(log.read(299, 1), [command(299, 1, 100)]);
+  log.append(null, [command(299, 2, 50), command(300, 2, 50)]);
+  assertEquals(log.read(298, 1e6), [
+    command(298, 1, 100),
+    command(299, 2, 50),
+    command(300, 2, 50),
+  ]);
+});
+
 Deno.test("marks sync nothing, and repeat nothing that is stated already", () => {
   const disk = new JournalDisk();
   const log = openLog(disk, { segmentBytes: 200_000 });
