@@ -282,28 +282,23 @@ export class Manager {
   private serveTopics(): void {
     const { machine } = this.options;
     const { leadership, gate } = this;
-    const mayAdminister: Check<Named> = ({ name }, call) => gate.require(call, "admin", name);
-    const ownTopic: Check<Named> = (request, call) => {
-      mayAdminister(request, call);
-      if (request.name === protocol.HOMES_TOPIC) throw isInternal();
+    const ownTopic: Check<Named> = ({ name }, call) => {
+      gate.require(call, "admin", name);
+      if (name === protocol.HOMES_TOPIC) throw isInternal();
     };
-    const withRoom = (check: Check<Named>): Check<NewTopic> => (request, call) => {
-      check(request, call);
+    const withRoom: Check<NewTopic> = (request, call) => {
+      ownTopic(request, call);
       // A repeat takes no room: that of the first one may have been the last.
       if (machine.state.requests.has(request.requestId)) return;
       gate.requireRoom(request.name, request.partitions);
     };
-    this.serveCommand(protocol.createTopicMethod, createTopic, withRoom(ownTopic));
-    this.serveCommand(
-      protocol.createConfiguredTopicMethod,
-      createConfiguredTopic,
-      withRoom(mayAdminister),
-    );
+    this.serveCommand(protocol.createTopicMethod, createTopic, withRoom);
+    this.serveCommand(protocol.createConfiguredTopicMethod, createConfiguredTopic, withRoom);
     this.serveCommand(protocol.alterTopicMethod, alterTopic, (request, call) => {
       ownTopic(request, call);
       gate.requireRoom(request.name, (request.partitions ?? 0) - this.partitionsOf([request.name]));
     });
-    this.serveCommand(protocol.configureTopicMethod, configureTopic, mayAdminister);
+    this.serveCommand(protocol.configureTopicMethod, configureTopic, ownTopic);
     this.serveCommand(protocol.deleteTopicMethod, deleteTopic, ownTopic);
     this.serve(protocol.topicOptionsMethod, async ({ consistency }, call) => {
       await leadership.barrier(call, consistency);

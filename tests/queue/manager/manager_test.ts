@@ -4,9 +4,12 @@ import { Heartbeats } from "../../../lib/queue/metadata/heartbeats.ts";
 import {
   alterTopicMethod,
   clusterStatusMethod,
+  configureTopicMethod,
+  createConfiguredTopicMethod,
   createTopicMethod,
   deleteTopicMethod,
   heartbeatBrokerMethod,
+  HOMES_TOPIC,
   listGroupsMethod,
   metadataMethod,
   registerBrokerMethod,
@@ -338,4 +341,27 @@ Deno.test("a leader that lacks a broker's earlier heartbeats asks for whole list
   assertEquals((await managers.heartbeat("b1", { ...held, news: news(7) })).resend, true);
   assertEquals((await managers.heartbeat("b1", { news: news(0) })).resend, false);
   assertEquals((await managers.heartbeat("b1", { news: news(1) })).resend, false);
+});
+
+Deno.test("no request about topics makes, changes or deletes the homes of groups", async () => {
+  using managers = await managersWith(3);
+  managers.level = 2;
+  const kept = { retentionBytes: 1_000_000, retentionMs: null };
+  const named = { requestId: "r", name: HOMES_TOPIC };
+  const request = { ...named, ...kept, partitions: 1, settings: unlimited, options: [] };
+  for (
+    const method of [
+      createTopicMethod,
+      createConfiguredTopicMethod,
+      alterTopicMethod,
+      configureTopicMethod,
+      deleteTopicMethod,
+    ]
+  ) {
+    const refusal = await rejectsWith(
+      "invalid_topic",
+      () => managers.ask(method as typeof deleteTopicMethod, request),
+    );
+    assertStringIncludes(refusal.message, "it belongs to the cluster itself");
+  }
 });
