@@ -153,10 +153,11 @@ export class MemberService {
   /** The leader takes one step of a command; null: it goes on. */
   private async advance(change: MemberChange, replica: Replica): Promise<MemberState | null> {
     const { name } = change;
-    if (change.action === "remove") this.requests.delete(name);
+    const isRemoval = change.action === "remove";
+    if (isRemoval) this.requests.delete(name);
     const view = this.view(replica);
     const step = plan.planCommand(change, view, this.rollCallsMs.get(name));
-    if (step.kind !== "wait") this.rollCallsMs.delete(name);
+    if (isRemoval && step.kind !== "wait") this.rollCallsMs.delete(name);
     if (step.kind === "roll_call") this.rollCallsMs.set(name, view.nowMs);
     if (step.kind === "roll_call" || view.isQuiescent) wake(replica);
     if (step.kind === "refuse") throw step.error;

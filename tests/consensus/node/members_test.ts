@@ -108,10 +108,13 @@ class Club {
     return [...refusals].filter((refusal) => refusal !== "");
   }
 
-  change(change: Partial<MemberChange> & Pick<MemberChange, "action" | "name">, at?: Node) {
+  begin(change: Partial<MemberChange> & Pick<MemberChange, "action" | "name">, at?: Node) {
     const whole = { address: null, replaces: null, ...change };
-    const members = this.services.get(at ?? this.leader!)!;
-    return this.cluster.settle<MemberState>(members.change(whole, 2_000));
+    return this.services.get(at ?? this.leader!)!.change(whole, 2_000);
+  }
+
+  change(...given: Parameters<Club["begin"]>) {
+    return this.cluster.settle<MemberState>(this.begin(...given));
   }
 
   async isSettled(): Promise<void> {
@@ -278,6 +281,19 @@ Deno.test("a name is removed with all its identities, whichever node is asked", 
   assertEquals(await club.change({ action: "remove", name: old.id }, follower(club)), "removed");
   assertEquals(club.identities(old.id), []);
   assertEquals(club.voters.length, 2);
+});
+
+Deno.test("a command that waits for a learner does not hold its removal up", async () => {
+  const club = await started();
+  const node = club.blank("n4");
+  await club.change({ action: "add", name: "n4", address: node.address }).catch(() => {});
+  await learns(club, node, "n4");
+  club.cluster.kill(node);
+  const adding = club.begin({ action: "add", name: "n4", address: node.address }).catch(() => {});
+  // Its looks fall between those of the removal.
+  await club.cluster.run(12);
+  assertEquals(await club.change({ action: "remove", name: "n4" }), "removed");
+  await club.cluster.settle(adding);
 });
 
 Deno.test("a voter that is busy for a second does not have a removal refused", async () => {
