@@ -182,6 +182,11 @@ export class HeartbeatCoalescer {
     return this.peers.get(member)?.led.has(replica.group) === true;
   }
 
+  /** When a process last answered a beat, or began to get some. */
+  repliedMs(id: ReplicaId): number {
+    return this.peers.get(id)?.lastReplyMs ?? -Infinity;
+  }
+
   /** A leader asks to quiesce: agreed only where this replica sees exactly the same. */
   onQuiesce(from: ReplicaId, replica: Replica, { term, lastIndex }: Quiesce, nowMs: number): void {
     const raft = replica.raft;

@@ -13,7 +13,14 @@ import type { Packable } from "../../base/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
 import type { PeerHandler, PeerTransport } from "../net/transport.ts";
 import { messageFromWire } from "../raft/message.ts";
-import type { Input, Membership, Message, NodeInfo, ReplicaId } from "../raft/types.ts";
+import type {
+  Input,
+  Membership,
+  Message,
+  NodeInfo,
+  ProgressStatus,
+  ReplicaId,
+} from "../raft/types.ts";
 import { stateSumCodec } from "./divergence.ts";
 import {
   beatCodec,
@@ -360,6 +367,11 @@ export class Host implements PeerHandler {
       failed: (replica, error) => this.guarded(() => this.groupFailed(replica.group, error)),
       fatal: (error) => this.fatal(error),
     };
+  }
+
+  /** When a member was last heard by a leader here, for people: at rest by its replies to beats. */
+  memberHeardMs({ id, lastHeardMs }: ProgressStatus): number | null {
+    return lastHeardMs === null ? null : Math.max(lastHeardMs, this.ticker.beats.repliedMs(id));
   }
 
   /** Where a member is dialled from here. */

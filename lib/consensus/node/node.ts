@@ -239,7 +239,7 @@ export class Node {
       commit: status.commit,
       applied: status.applied,
       lastIndex: status.last.index,
-      members: memberStatuses(status, this.clock.monotonicMs()),
+      members: memberStatuses(status, this.process.host, this.clock.monotonicMs()),
       caughtUp: this.lastCatchUp(),
     };
   }
@@ -475,11 +475,12 @@ const BLANK: Omit<NodeStatus, "name" | "replicaId" | "address" | "cluster"> = {
 /** Sorted by name; the leader alone knows how far the others are. */
 function memberStatuses(
   { membership, progress, last }: RaftStatus,
+  host: Pick<ServerProcess["host"], "memberHeardMs">,
   nowMs: number,
 ): NodeStatus["members"] {
   return Object.entries(membership.nodes).map(([id, { name, address }]) => {
     const known = progress.find((other) => other.id === id);
-    const heardMs = known?.lastHeardMs ?? null;
+    const heardMs = known === undefined ? null : host.memberHeardMs(known);
     return {
       name,
       replicaId: id,

@@ -101,11 +101,19 @@ export function serveRaftView(
     const nowMs = options.clock.monotonicMs();
     const events = host.events.look(group, after);
     const words = mayRead(principal, group) ? describe : () => "";
-    return view.encode({ ...viewOf(replica, nowMs), entries: newest(replica, words), events });
+    return view.encode({
+      ...viewOf(replica, host, nowMs),
+      entries: newest(replica, words),
+      events,
+    });
   });
 }
 
-function viewOf(replica: Replica, nowMs: number): Omit<RaftView, "entries" | "events"> {
+function viewOf(
+  replica: Replica,
+  host: ServerProcess["host"],
+  nowMs: number,
+): Omit<RaftView, "entries" | "events"> {
   const status = replica.status();
   const { id, role, term, vote, leader, commit, applied, synced, membership } = status;
   const last = status.last.index;
@@ -132,12 +140,13 @@ function viewOf(replica: Replica, nowMs: number): Omit<RaftView, "entries" | "ev
       name,
       address,
     })),
-    progress: status.progress.map(({ id, match, state, lastHeardMs }) => ({
-      id,
-      state,
-      behind: Math.max(0, last - match),
-      silentMs: lastHeardMs === null ? null : Math.max(0, Math.round(nowMs - lastHeardMs)),
-    })),
+    progress: status.progress.map((other) => {
+      const { id, match, state } = other;
+      // The beats of a process say nothing of those of its replicas that are awake.
+      const heardMs = replica.restsWith(id) ? host.memberHeardMs(other) : other.lastHeardMs;
+      const silentMs = heardMs === null ? null : Math.max(0, Math.round(nowMs - heardMs));
+      return { id, state, behind: Math.max(0, last - match), silentMs };
+    }),
   };
 }
 

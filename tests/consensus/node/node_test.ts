@@ -148,3 +148,23 @@ Deno.test("a member that waits for a leader keeps its connection to a peer that 
   // One for messages, and one for calls to each address; more where the machine is slow.
   assert(dials < 8, `${dials} dials`);
 });
+
+Deno.test("the leader of a group at rest goes on hearing its members, but not one that has ended", async () => {
+  await using nodes = new Nodes(3);
+  await nodes.found();
+  /** The least silence of the others, and the most, where a leader has rested for a second. */
+  const silences = (): number[] => {
+    const leader = [...nodes.running.values()].find(({ replica }) => replica!.isLeader);
+    const { quiescent = false, awakeSinceMs = 0, lastActiveMs = 0 } = leader?.replica ?? {};
+    const restMs = systemClock.monotonicMs() - Math.max(awakeSinceMs, lastActiveMs);
+    if (!quiescent || restMs < 1_000) return [];
+    return leader!.status().members.flatMap(({ heardMs }) => heardMs ?? []).sort((a, b) => a - b);
+  };
+  await nodes.until("both are heard", () => silences()[1] < 300);
+  const leader = await nodes.leader();
+  await nodes.kill(nodes.peers.find(({ name }) => name !== leader)!.name);
+  await nodes.until("one is silent", () => {
+    const members = [...nodes.running.values()].flatMap((node) => node.status().members);
+    return members.some(({ heardMs }) => heardMs !== null && heardMs > 500);
+  });
+});
