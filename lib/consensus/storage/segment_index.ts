@@ -82,6 +82,11 @@ export class Run {
     return { index: this.pointIndexes[slot], position: this.pointPositions[slot] };
   }
 
+  /** A position at or behind the end of the record of `index`. */
+  positionAfter(index: Index): number {
+    return this.pointPositions[lastAtMost(this.pointIndexes, index) + 1] ?? this.end;
+  }
+
   endAt(last: Index): void {
     this.last = last;
     this.memberships = this.memberships.filter((item) => item.index <= last);

@@ -50,6 +50,24 @@ function entryIn({ index, term, entryKind, timeMs, payload }: StoredRecord): Ent
   return { index, term, kind: entryKind as EntryKind, timeMs, data: payload };
 }
 
+/**
+ * The record of entry `index`, where the walk to it has met bad bytes at `position`. Another replica
+ * may need it for its own repair, and have the only good copy of what is damaged here.
+ */
+function behindDamage(
+  { file, path, seed }: Segment,
+  run: Run,
+  position: number,
+  index: Index,
+): StoredRecord | null {
+  const reader = new RecordReader(file, path, seed, run.positionAfter(index), 0);
+  for (let found = reader.find(position + 1); found !== null; found = reader.find(found.end)) {
+    const holdsIt = found.index <= index && index < found.index + countOf(found);
+    if (holdsIt && found.term === run.term) return found;
+  }
+  return null;
+}
+
 export class SegmentFiles {
   /** Closed segments that are open for reading, least recently used first. */
   private readonly open = new Map<number, Segment>();
@@ -108,7 +126,11 @@ export class SegmentFiles {
       // The record that does not fit any more must not cost a whole window.
       const wantedBytes = Math.max(0, gathering.maxBytes - gathering.bytes) + LEAST_WINDOW_BYTES;
       reader.windowBytes = Math.min(wantedBytes, MOST_WINDOW_BYTES);
-      const record = reader.at(position);
+      let record = reader.at(position);
+      if (record === null && expected < from) {
+        record = behindDamage(segment, run, position, from);
+        expected = record?.index ?? expected;
+      }
       if (record === null) throw corrupt(path, position, "the bytes there fail their checksum");
       position = record.end;
       const count = countOf(record);

@@ -19,10 +19,10 @@ async function put(cluster: TestCluster, count: number): Promise<void> {
   }
 }
 
-/** Damages `bytes` bytes in the middle of the oldest segment of a node. */
-function rot(node: Node, bytes: number): void {
+/** Damages `bytes` bytes of the oldest segment of a node, behind that part of it. */
+function rot(node: Node, bytes: number, part = 0.5): void {
   const [segment] = node.disk.durableFiles().filter(({ path }) => path.endsWith(".segment"));
-  const from = Math.floor(segment.sizeBytes / 2);
+  const from = Math.floor(segment.sizeBytes * part);
   for (let at = 0; at < bytes; at += 1) node.disk.rot(segment.path, from + at, 0xff);
 }
 
@@ -84,6 +84,25 @@ Deno.test("a follower repairs what it cannot read for a client, from its leader"
   throwsWith("unavailable", all, "are being repaired");
   await cluster.until("it is repaired", () => !replica.repair.underWay);
   all();
+});
+
+Deno.test("two replicas with rot in the same stretch have all between them, and repair each other", async () => {
+  for (const isThirdBack of [false, true]) {
+    const { cluster, third, leader } = await lagging();
+    const [follower] = cluster.others(third, leader);
+    for (const [node, part] of [[leader, 0.3], [follower, 0.5], [leader, 0.7]] as const) {
+      rot(node, 1, part);
+      assertEquals(isWhole(cluster, node), false);
+    }
+    if (isThirdBack) cluster.restart(third);
+    await cluster.until("both are whole", () => {
+      for (const node of [leader, follower]) {
+        for (let from = 1; from < 30; from += 1) cluster.replica(node).repair.read(from, 1);
+      }
+      return isWhole(cluster, leader) && isWhole(cluster, follower);
+    });
+    await cluster.level();
+  }
 });
 
 Deno.test("rot that only a silent member could mend waits for it, and serves what is whole", async () => {
