@@ -245,8 +245,8 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "repair-without-an-index-file",
     file: "lib/consensus/storage/segment_repair.ts",
-    find: "writeIndex(this.rewrite(",
-    put: "writeIndex(new Uint8Array(0));\nwriteIndex(this.rewrite(",
+    find: "const step = copy.next();",
+    put: "writeIndex(new Uint8Array(0));\nconst step = copy.next();",
     breaks: "After a crash during the repair of a segment its log does not open any more.",
     killers: ["tests/consensus/storage/segment_repair_test.ts"],
     filter: "a crash anywhere in a repair",

@@ -49,6 +49,8 @@ import type { GroupMember, ReplicaContext } from "./replica_context.ts";
 
 const PART_BYTES = 256 * 1024;
 const ASK_EVERY_MS = 500;
+/** Between two steps of a segment's copy. */
+const PAUSE_MS = 1;
 
 interface Repaired extends GroupMember, Leading {
   readonly appliedIndex: Index;
@@ -133,7 +135,7 @@ export class Repair<Hosted extends Repaired> {
   /** A member has answered. Throws `corrupt` when every member has, and none could help. */
   take(peer: ReplicaId, first: Index, entries: readonly Entry[]): void {
     const { damage } = this;
-    if (damage === null || first !== damage.first) return;
+    if (damage === null || first !== damage.first || first > damage.last) return;
     const fitting = this.fitting(damage, entries);
     if (fitting.length === 0) {
       const { checkpoints } = this.replica;
@@ -218,6 +220,7 @@ export class Repair<Hosted extends Repaired> {
     this.damage = damage;
     this.vainRounds = 0;
     if (damage === null) this.end();
+    else if (damage.last < damage.first) this.after(PAUSE_MS, () => this.ask(damage));
     else this.ask(damage);
   }
 
@@ -263,7 +266,7 @@ export class Repair<Hosted extends Repaired> {
     this.after(ASK_EVERY_MS, () => {
       if (this.damage === damage) this.ask(damage);
     });
-    // Nothing of the log was there, only records that count no more.
+    // All were given, or only records that count no more were there.
     if (damage.last < damage.first) return this.mend(damage, []);
     const range = rangeCodec.encode({ first: damage.first, last: damage.last });
     this.context.sendFrame(next, this.replica.group, [FrameKind.entriesWanted, range]);

@@ -149,18 +149,38 @@ export function writeAndRename(
   path: string,
   write: (file: DiskFile) => void,
 ): DiskFile {
+  return finish(writeInSteps(disk, path, (file) => {
+    write(file);
+    return [];
+  }));
+}
+
+/** Runs all steps at once. */
+export function finish<T>(steps: Generator<unknown, T, void>): T {
+  for (let step = steps.next();; step = steps.next()) if (step.done) return step.value;
+}
+
+/** {@link writeAndRename} with a pause at each item of `write`. To end it early is a failure. */
+export function* writeInSteps(
+  disk: Disk,
+  path: string,
+  write: (file: DiskFile) => Iterable<void>,
+): Generator<void, DiskFile, void> {
   const temporary = path + TEMPORARY_SUFFIX;
+  let isNamed = false;
   disk.remove(temporary);
   const file = disk.open(temporary, "create");
   try {
-    write(file);
+    yield* write(file);
     file.syncNow();
     disk.rename(temporary, path);
+    isNamed = true;
     return file;
-  } catch (thrown) {
-    file.close();
-    disk.remove(temporary);
-    throw thrown;
+  } finally {
+    if (!isNamed) {
+      file.close();
+      disk.remove(temporary);
+    }
   }
 }
 

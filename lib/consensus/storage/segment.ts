@@ -14,7 +14,14 @@ import { pack, unpack } from "../../base/msgpack.ts";
 import { membershipFromWire, membershipToWire } from "../raft/membership.ts";
 import type { HardState, Index, LogId, Membership, SnapshotMeta } from "../raft/types.ts";
 import { type Disk, type DiskFile, isDiskFull, type ReadableFile } from "./disk.ts";
-import { checkPreamble, Magic, preamble, PREAMBLE_BYTES, writeAndRename } from "./file_format.ts";
+import {
+  checkPreamble,
+  Magic,
+  preamble,
+  PREAMBLE_BYTES,
+  writeAndRename,
+  writeInSteps,
+} from "./file_format.ts";
 import { joinPath, segmentName } from "./layout.ts";
 import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
 import {
@@ -194,7 +201,10 @@ export function createSegment(
   writer.add(RecordKind.header, 0, header.first, header.hardState.term, 0, payload);
   for (const item of tail) writer.addRecord(item);
   assert(writer.end === initialBytes, "a new segment is as long as it says");
-  const file = writeNew(disk, path, (file) => file.writeAt(PREAMBLE_BYTES, writer.finish()));
+  const file = writeAndRename(disk, path, (file) => {
+    file.writeAt(0, preamble(Magic.segment));
+    file.writeAt(PREAMBLE_BYTES, writer.finish());
+  });
   writer.release();
   syncName(disk, directory, path);
   return { path, file, seed, header, headerEnd, initialBytes };
@@ -204,17 +214,19 @@ export function createSegment(
 const PART_BYTES = 1024 * 1024;
 
 /**
- * Replaces a closed segment of `bytes` bytes, durably, by one with the records that `fill` adds; `add`
- * returns them with their places. Returns the new length, which is never the old one: an index file
- * states the length that it was made for. Throws `disk_full` (the old file stays) or `disk_failed`.
+ * Replaces a closed segment of `bytes` bytes, durably, by one with these records, in steps of a few
+ * milliseconds; `placed` gets each record with its place. Returns the new length, which is never the
+ * old one: an index file states the length that it was made for. Throws `disk_full` (the old file
+ * stays) or `disk_failed`.
  */
-export function rewriteSegment(
+export function* rewriteSegment(
   disk: Disk,
   directory: string,
   { path, seed, header }: Segment,
   bytes: number,
-  fill: (add: (record: RecordFields) => StoredRecord) => void,
-): number {
+  records: Iterable<RecordFields>,
+  placed: (record: StoredRecord) => void,
+): Generator<void, number, void> {
   const closedBytes = header.rewritten?.closedBytes ?? bytes;
   const headerOf = (bodyBytes: number) =>
     encodeHeader({ ...header, rewritten: { closedBytes, bodyBytes, before: 0 } });
@@ -222,19 +234,23 @@ export function rewriteSegment(
   const room = headerOf(closedBytes).length;
   const headerEnd = PREAMBLE_BYTES + RECORD_HEADER_BYTES + room;
   let end = headerEnd;
-  writeNew(disk, path, (file) => {
+  const writer = new RecordWriter().start(seed, end, 0);
+  const named = yield* writeInSteps(disk, path, function* (file) {
     const flush = () => {
       file.writeAt(end, writer.finish());
       end = writer.end;
       writer.start(seed, end, 0);
     };
-    writer.start(seed, end, 0);
-    fill((record) => {
-      if (writer.end - end >= PART_BYTES) flush();
+    file.writeAt(0, preamble(Magic.segment));
+    for (const record of records) {
       const position = writer.end;
       writer.addRecord(record);
-      return { ...record, position, end: writer.end, synced: 0 };
-    });
+      placed({ ...record, position, end: writer.end, synced: 0 });
+      if (writer.end - end < PART_BYTES) continue;
+      flush();
+      file.syncNow();
+      yield;
+    }
     if (writer.end === bytes) writer.add(RecordKind.marker, 0, 0, 0, 0, EMPTY_BYTES);
     flush();
     // They all were in it when it was closed.
@@ -244,8 +260,8 @@ export function rewriteSegment(
     writer.start(seed, PREAMBLE_BYTES, end);
     writer.add(RecordKind.header, 0, first, term, 0, payload, room - payload.length);
     file.writeAt(PREAMBLE_BYTES, writer.finish());
-  }).close();
-  writer.release();
+  });
+  named.close();
   syncName(disk, directory, path);
   return end;
 }
@@ -262,13 +278,6 @@ function syncName(disk: Disk, directory: string, path: string): void {
     const { message } = thrown;
     throw new TrilogError("disk_failed", `Cannot begin ${path}: ${message}`, { cause: thrown });
   }
-}
-
-function writeNew(disk: Disk, path: string, write: (file: DiskFile) => void): DiskFile {
-  return writeAndRename(disk, path, (file) => {
-    file.writeAt(0, preamble(Magic.segment));
-    write(file);
-  });
 }
 
 /** A header is shorter, as a rule. */

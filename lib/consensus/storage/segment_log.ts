@@ -85,6 +85,7 @@ class SegmentLog implements LogStore {
   private readonly index: LogIndex;
   private readonly files: SegmentFiles;
   private readonly syncMark: SyncMarkFile;
+  private repair: SegmentRepair | null = null;
   private segments: SegmentFile[];
   private hardState: HardState;
   private active: Active;
@@ -339,8 +340,11 @@ class SegmentLog implements LogStore {
   private repairOf(number: number): SegmentRepair {
     // A file that is open stays the one that it was when another takes its name.
     this.files.forget(number);
-    const listed = this.segments[number - this.segments[0].number];
-    return new SegmentRepair(this.disk, this.options.directory, this.identity, this.index, listed);
+    if (this.repair?.isOf(number)) return this.repair;
+    this.repair?.close();
+    const { disk, options: { directory }, identity, index, segments } = this;
+    const listed = segments[number - segments[0].number];
+    return this.repair = new SegmentRepair(disk, directory, identity, index, listed);
   }
 
   segmentStarts() {
@@ -424,6 +428,7 @@ class SegmentLog implements LogStore {
   private removeSegment(number: number, first: Index): void {
     const { directory } = this.options;
     this.files.forget(number);
+    if (this.repair?.listed.number === number) this.repair.close();
     this.disk.remove(joinPath(directory, segmentName(number, first)));
     this.disk.remove(joinPath(directory, indexName(number)));
     this.index.replaceRuns(number, []);
@@ -466,6 +471,7 @@ class SegmentLog implements LogStore {
 
   close(): void {
     try {
+      this.repair?.close();
       this.syncNow();
       this.mark();
     } finally {

@@ -3,7 +3,8 @@
  * read and those that another replica gave. By log matching, an entry of that index and term is the
  * same everywhere. Its other records (hard states, bases, superseded entries) count no more, once
  * what superseded them is durable. Entries that were given wait in memory until none is missing and
- * the disk has room for the segment once more. The copy keeps the process for 0.4 s with 64 MiB.
+ * the disk has room for the segment once more. It is copied in steps: 64 MiB at once would take
+ * longer than an election timeout.
  *
  * Crash windows: before the new file has the name, the damaged one and its index file are as they
  * were. That index file must stay: without it an opening would have to read the whole segment, and
@@ -13,6 +14,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import type { Entry, Index } from "../raft/types.ts";
 import type { Disk } from "./disk.ts";
+import { finish } from "./file_format.ts";
 import { countOf, emptiedRecord, type RecordFields, RecordKind } from "./record.ts";
 import {
   openSegment,
@@ -31,27 +33,51 @@ class MoreDamage extends Error {
   }
 }
 
-/** One step in the repair of the closed segment `listed`. */
+/** The repair of the closed segment `listed`, for as long as its live entries are the same. */
 export class SegmentRepair {
-  /** Its live entries. Later ones may supersede them from the end, between two steps. */
+  /** Its live entries. Later ones may supersede them from the end. */
   private readonly first: Index;
   private readonly last: Index;
+  /** The same; null where it has none. */
+  private readonly lastAtStart: Index | null;
+  /** The copy that is under way; it ends with the index file of the new segment. */
+  private copy: Generator<void, Uint8Array | null, void> | null = null;
 
   constructor(
     private readonly disk: Disk,
     private readonly directory: string,
     private readonly identity: GroupIdentity,
     private readonly index: LogIndex,
-    private readonly listed: SegmentFile,
+    readonly listed: SegmentFile,
   ) {
-    const runs = index.runsOf(listed.number);
-    this.first = runs[0]?.first ?? listed.first;
-    this.last = runs.at(-1)?.last ?? listed.first - 1;
+    this.first = index.runsOf(listed.number)[0]?.first ?? listed.first;
+    this.last = this.lastLive() ?? listed.first - 1;
+    this.lastAtStart = this.lastLive();
+  }
+
+  private lastLive(): Index | null {
+    return this.index.runsOf(this.listed.number).at(-1)?.last ?? null;
+  }
+
+  /** Whether it is of that segment, and nothing of it was superseded since it began. */
+  isOf(number: number): boolean {
+    return number === this.listed.number && this.lastLive() === this.lastAtStart;
   }
 
   /** The first damage; null where there is none. */
   find(): Damage | null {
-    return this.open((old) => this.walk(old, [], () => {}));
+    const old = this.open();
+    try {
+      return finish(this.walk(old, []));
+    } finally {
+      old.file.close();
+    }
+  }
+
+  /** Drops an unfinished copy. */
+  close(): void {
+    this.copy?.return(null);
+    this.copy = null;
   }
 
   /**
@@ -68,76 +94,91 @@ export class SegmentRepair {
     const first = damage.first + entries.length;
     const last = Math.min(damage.last, this.last);
     if (first <= last) return { ...damage, first, last, given };
-    return this.open((old) => {
+    const copy = this.copy ?? this.rewrite(given, next.first - 1);
+    this.copy = null;
+    try {
+      const step = copy.next();
+      if (step.done) writeIndex(step.value!);
+      else this.copy = copy;
+      return step.done ? null : { ...damage, first, last, given };
+    } catch (thrown) {
+      if (!(thrown instanceof MoreDamage)) throw thrown;
+      return thrown.damage;
+    }
+  }
+
+  /** `closedAt`: where the log ended when the segment was closed. */
+  private *rewrite(given: readonly Entry[], closedAt: Index): Generator<void, Uint8Array, void> {
+    const { disk, directory, listed } = this;
+    const { number } = listed;
+    const old = this.open();
+    try {
       // To find that out by writing would take the last room from all other logs, again and again.
-      if ((this.disk.freeBytes() ?? Infinity) < this.listed.bytes) {
+      if ((disk.freeBytes() ?? Infinity) < listed.bytes) {
         throw new TrilogError("disk_full", `Cannot repair ${old.path}: no space left for a copy`);
       }
-      try {
-        writeIndex(this.rewrite(old, given, next.first - 1));
-        return null;
-      } catch (thrown) {
-        if (!(thrown instanceof MoreDamage)) throw thrown;
-        return thrown.damage;
-      }
-    });
-  }
-
-  /** `closedAt`: where the log ended when the segment was closed. Returns its index file. */
-  private rewrite(old: Segment, given: readonly Entry[], closedAt: Index): Uint8Array {
-    const { disk, directory, listed, last } = this;
-    const { number } = listed;
-    const written = new LogIndex(listed.first - 1, null, old.header.baseMembership, 0);
-    let records = 1;
-    listed.bytes = rewriteSegment(disk, directory, old, listed.bytes, (add) => {
-      const take = (record: RecordFields) => {
-        written.addRecord(number, add(record), old.path);
-        records += 1;
-      };
-      const left = this.walk(old, given, take);
-      if (left !== null && left.first <= left.last) throw new MoreDamage(left);
-      if (last === closedAt) return;
-      // The next segment follows superseded entries. Emptied ones of no term stand in for them.
-      const index = Math.min(last + 1, closedAt);
-      take(emptiedRecord({ index, term: 0, timeMs: 0 }, closedAt - index + 1));
-    });
-    this.index.replaceRuns(number, written.runs.filter(({ term }) => term !== 0));
-    return encodeIndexFile(this.identity, { number, bytes: listed.bytes, records }, written);
-  }
-
-  /**
-   * Gives `take` the live entries in order, from the file or from `given`, up to the first ones that
-   * neither has. Those are the damage; else it is one without entries, or null for a sound file.
-   */
-  private walk(
-    old: Segment,
-    given: readonly Entry[],
-    take: (record: RecordFields) => void,
-  ): Damage | null {
-    const { number: segment, bytes } = this.listed;
-    const byIndex = new Map(given.map((entry) => [entry.index, entry]));
-    let first = this.first;
-    const reaches = (index: Index) => {
-      for (; first < index && byIndex.has(first); first += 1) take(recordOf(byIndex.get(first)!));
-      return first >= index;
-    };
-    let isSound = true;
-    for (const record of recordsIn(old, bytes, () => isSound = false)) {
-      if (!this.index.isLive(record, segment) || record.index < first) continue;
-      if (!reaches(record.index)) return { segment, first, last: record.index - 1, given };
-      take(record);
-      first += countOf(record);
-    }
-    return reaches(this.last + 1) && isSound ? null : { segment, first, last: this.last, given };
-  }
-
-  private open<T>(use: (old: Segment) => T): T {
-    const old = openSegment(this.disk, this.directory, this.listed, this.identity);
-    try {
-      return use(old);
+      const written = new LogIndex(listed.first - 1, null, old.header.baseMembership, 0);
+      const content = this.content(old, given, closedAt);
+      let records = 1;
+      listed.bytes = yield* rewriteSegment(
+        disk,
+        directory,
+        old,
+        listed.bytes,
+        content,
+        (record) => {
+          written.addRecord(number, record, old.path);
+          records += 1;
+        },
+      );
+      this.index.replaceRuns(number, written.runs.filter(({ term }) => term !== 0));
+      return encodeIndexFile(this.identity, { number, bytes: listed.bytes, records }, written);
     } finally {
       old.file.close();
     }
+  }
+
+  private *content(
+    old: Segment,
+    given: readonly Entry[],
+    closedAt: Index,
+  ): Generator<RecordFields> {
+    const left = yield* this.walk(old, given);
+    if (left !== null && left.first <= left.last) throw new MoreDamage(left);
+    if (this.last === closedAt) return;
+    // The next segment follows superseded entries. Emptied ones of no term stand in for them.
+    const index = Math.min(this.last + 1, closedAt);
+    yield emptiedRecord({ index, term: 0, timeMs: 0 }, closedAt - index + 1);
+  }
+
+  /**
+   * The live entries in order, from the file or from `given`, up to the first ones that neither has.
+   * Those are the damage; else it is one without entries, or null for a sound file.
+   */
+  private *walk(
+    old: Segment,
+    given: readonly Entry[],
+  ): Generator<RecordFields, Damage | null, void> {
+    const { last, listed: { number: segment, bytes } } = this;
+    const byIndex = new Map(given.map((entry) => [entry.index, entry]));
+    let first = this.first;
+    function* givenBefore(index: Index) {
+      for (; first < index && byIndex.has(first); first += 1) yield recordOf(byIndex.get(first)!);
+    }
+    let isSound = true;
+    for (const record of recordsIn(old, bytes, () => isSound = false)) {
+      if (!this.index.isLive(record, segment) || record.index < first) continue;
+      if (first < record.index) yield* givenBefore(record.index);
+      if (first < record.index) return { segment, first, last: record.index - 1, given };
+      yield record;
+      first += countOf(record);
+    }
+    yield* givenBefore(last + 1);
+    return first > last && isSound ? null : { segment, first, last, given };
+  }
+
+  private open(): Segment {
+    return openSegment(this.disk, this.directory, this.listed, this.identity);
   }
 }
 

@@ -107,8 +107,9 @@ export interface LogStore {
   findDamage(index: Index): Damage | null;
   /**
    * Takes entries from `damage.first` on, as another replica gave them: their terms must be
-   * {@link termAt} of their indexes. Returns what is still missing; null when the segment is whole
-   * again, or gone. Throws `disk_full` (call again later) or `disk_failed`.
+   * {@link termAt} of their indexes. Returns what is still missing: nothing while the segment is
+   * copied, a step each call; null when it is whole again, or gone.
+   * Throws `disk_full` (call again later) or `disk_failed`.
    */
   mend(damage: Damage, entries: readonly Entry[]): Damage | null;
 

@@ -8,6 +8,7 @@ import {
   RecordKind,
   type StoredRecord,
 } from "../../../lib/consensus/storage/record.ts";
+import { finish } from "../../../lib/consensus/storage/file_format.ts";
 import { openSegment, recordsIn, rewriteSegment } from "../../../lib/consensus/storage/segment.ts";
 import { listSegments } from "../../../lib/consensus/storage/segment_chain.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
@@ -51,18 +52,16 @@ function emptied(disk: JournalDisk, before: number): LogStore {
     const entries = [...recordsIn(old, bytes, () => {})]
       .filter(({ kind }) => kind === RecordKind.entry);
     const isGone = ({ index, payload }: StoredRecord) => index < before && isPosition(payload);
-    rewriteSegment(disk, directory, old, bytes, (add) => {
-      let count = 0;
-      for (const [at, entry] of entries.entries()) {
-        const next = entries[at + 1];
-        count = isGone(entry) ? count + 1 : 0;
-        if (count === 0) add(entry);
-        else if (next?.term !== entry.term || !isGone(next)) {
-          add(emptiedRecord({ ...entry, index: entry.index - count + 1 }, count));
-          count = 0;
-        }
-      }
+    let count = 0;
+    const records = entries.flatMap((entry, at) => {
+      if (!isGone(entry)) return [entry];
+      count += 1;
+      if (entries[at + 1]?.term === entry.term && isGone(entries[at + 1])) return [];
+      const emptied = emptiedRecord({ ...entry, index: entry.index - count + 1 }, count);
+      count = 0;
+      return [emptied];
     });
+    finish(rewriteSegment(disk, directory, old, bytes, records, () => {}));
   }
   return openLog(disk, settings);
 }

@@ -4,9 +4,18 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
 import type { Entry } from "../../../lib/consensus/raft/types.ts";
+import { segmentName } from "../../../lib/consensus/storage/layout.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
-import { allEntries, command, commands, openLog } from "./fixtures.ts";
+import {
+  allEntries,
+  command,
+  commands,
+  directory,
+  openLog,
+  storeSnapshot,
+  trim,
+} from "./fixtures.ts";
 import { type Fate, type Image, JournalDisk } from "./journal_disk.ts";
 
 const SEGMENT_BYTES = 900;
@@ -183,6 +192,44 @@ Deno.test("a segment is repaired in two places, again and again, and not without
     disk.capacityBytes = Infinity;
     repairAll(log, 2);
     reopened(disk.image(), expected);
+  }
+});
+
+Deno.test("a large segment is copied in steps, between which the log may change in any way", () => {
+  const all = commands(1, 9, 1, 400_000);
+  const changes: ((log: LogStore) => Entry[] | null)[] = [
+    () => all,
+    (log) => {
+      log.append(null, commands(2, 2, 2));
+      return [all[0], command(2, 2)];
+    },
+    (log) => {
+      log.append(null, commands(10, 10, 1));
+      trim(log, storeSnapshot(log, 9, 1));
+      return commands(10, 10, 1);
+    },
+    (log) => {
+      log.close();
+      return null;
+    },
+  ];
+  for (const change of changes) {
+    const disk = new JournalDisk();
+    const log = openLog(disk, { segmentBytes: 1e9 });
+    log.append(null, all);
+    disk.open(`${directory}/${segmentName(1, 1)}`, "write").writeAt(900_000, new Uint8Array(9));
+    let left = log.mend(log.findDamage(1)!, [all[2]]);
+    assert(left !== null && left.last < left.first, "the copy is under way");
+    assertEquals(log.read(1, 0), [all[0]]);
+    const after = change(log);
+    while (after !== null && left !== null) left = log.mend(left, []);
+    assertEquals(disk.list(directory).filter((name) => name.endsWith(".tmp")), []);
+    const hex = (entries: Entry[]) =>
+      entries.map((entry) => ({ ...entry, data: entry.data.toHex() }));
+    if (after === null) continue;
+    for (const one of [log, openLog(new JournalDisk(disk.image()))]) {
+      assertEquals(hex(allEntries(one)), hex(after));
+    }
   }
 });
 
