@@ -166,8 +166,22 @@ export function toTrilogError(thrown: unknown): TrilogError {
   return new TrilogError("internal", `Cannot carry on: ${text}`, { cause: thrown });
 }
 
+/** A client of this process was closed. Loops of retries end with it, and the process may exit. */
+export class ClientClosedError extends TrilogError {
+  constructor(address: string) {
+    super("unavailable", `Cannot reach ${address}: this client was closed`, { retryable: false });
+  }
+}
+
+function isOfClosedClient(thrown: unknown): boolean {
+  return thrown instanceof ClientClosedError ||
+    (thrown instanceof TrilogError && isOfClosedClient(thrown.cause));
+}
+
+/** A server that stops closes its own clients: that is no reason for its callers to give up. */
 export function errorToWire(error: TrilogError): WireError {
-  return [error.code, error.message, error.retryable, error.leader ?? null];
+  const retryable = error.retryable || isOfClosedClient(error);
+  return [error.code, error.message, retryable, error.leader ?? null];
 }
 
 /** The error of a wire form; an unknown code (a newer peer's) reads as `internal`. */

@@ -10,7 +10,13 @@ import {
   textOf,
   utf8,
 } from "../../lib/base/bytes.ts";
-import { errorFromWire, errorToWire, toTrilogError, TrilogError } from "../../lib/base/errors.ts";
+import {
+  ClientClosedError,
+  errorFromWire,
+  errorToWire,
+  toTrilogError,
+  TrilogError,
+} from "../../lib/base/errors.ts";
 import { isValidName } from "../../lib/base/limits.ts";
 import { createLogger, type LogLevel } from "../../lib/base/logger.ts";
 import { Prng } from "../../lib/base/prng.ts";
@@ -74,6 +80,14 @@ Deno.test("an error keeps its code, retryable bit and leader over the wire", () 
     true,
     "127.0.0.1:1",
   ]);
+});
+
+Deno.test("a server's own closed client ends its loops, and not those of its callers", () => {
+  const own = new ClientClosedError("s1:1");
+  const told = new TrilogError("unavailable", "Cannot read", { retryable: false, cause: own });
+  const refusal = new TrilogError("unavailable", "Cannot move", { retryable: false });
+  const arrived = [own, told, refusal].map((error) => errorFromWire(errorToWire(error)).retryable);
+  assertEquals([own.retryable, arrived], [false, [true, true, false]]);
 });
 
 Deno.test("a newer peer's unknown code reads as internal", () => {

@@ -279,7 +279,7 @@ export const replicaMutants: readonly Mutant[] = [
     find: "if (answers ? !isLevel(core, progress) : !isGone(id, trackedMs)) return null;",
     put: "if (answers && !isLevel(core, progress)) return null;",
     breaks: "A group becomes quiescent although a member's replica has not answered.",
-    killers: [BEATS],
+    killers: ["tests/consensus/raft/heartbeat_test.ts"],
   },
   {
     name: "rest-on-answers-from-before-it-woke",

@@ -8,7 +8,7 @@
  */
 
 import type { Timer } from "../../base/clock.ts";
-import { errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { ClientClosedError, errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { stateOf } from "../../base/failures.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
@@ -58,7 +58,7 @@ export class RpcClient implements Caller {
     params: Packable,
     options: CallOptions,
   ): Promise<Packable> {
-    if (this.closed) return Promise.reject(clientClosed(address));
+    if (this.closed) return Promise.reject(new ClientClosedError(address));
     let line = this.lines.get(address);
     if (line === undefined) {
       line = new Line(address, this.options);
@@ -70,7 +70,7 @@ export class RpcClient implements Caller {
   /** Ends all calls and connections, so that the process may exit. */
   close(): void {
     this.closed = true;
-    for (const [address, line] of this.lines) line.close(clientClosed(address));
+    for (const [address, line] of this.lines) line.close(new ClientClosedError(address));
     this.lines.clear();
   }
 }
@@ -280,13 +280,6 @@ class Line extends Link {
       `Cannot call ${method} at ${this.address}: the caller gave up`,
     );
   }
-}
-
-/** Not to be repeated: loops of retries end with it, and the process may exit. */
-function clientClosed(address: string): TrilogError {
-  return new TrilogError("unavailable", `Cannot reach ${address}: this client was closed`, {
-    retryable: false,
-  });
 }
 
 function unavailable(address: string, state: string): TrilogError {

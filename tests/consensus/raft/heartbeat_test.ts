@@ -69,3 +69,13 @@ Deno.test("no heartbeat is spared that a lease needs, or that would be late for 
 Deno.test("among many groups heartbeats are rarer, and in time for a follower with few", () => {
   assertAbout(countHeartbeats({ crowdMs: 8 * ELECTION_MS, everyMs: null }), ELECTION_MS / 3);
 });
+
+Deno.test("heartbeats may end without a silent member only when it is gone", () => {
+  const cluster = new Cluster();
+  cluster.elect("1");
+  cluster.isolate("3");
+  const sinceMs = cluster.nowMs + 1;
+  cluster.advance(3 * HEARTBEAT_MS);
+  const level = (isGone: boolean) => cluster.node("1").raft.levelMembers(sinceMs, () => isGone);
+  assertEquals([level(false), level(true)], [null, ["2"]]);
+});

@@ -39,6 +39,8 @@ async function gapsAfter(
   const gaps: number[] = [];
   while (gaps.length < times) {
     longestMs = 0;
+    // A broker that has returned may just be getting its leadership back.
+    await cluster.until("it has a leader", () => deployment.leader(group) !== null);
     fault(deployment.leader(group)!.machine);
     await cluster.run(EVERY_MS + random.below(100));
     gaps.push(Math.max(longestMs, clock.monotonicMs() - answeredMs));
