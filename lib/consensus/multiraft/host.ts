@@ -251,7 +251,8 @@ export class Host implements PeerHandler {
     this.options.logger.debug("unreachable", { peer });
     this.ticker.unreachable(peer);
     for (const replica of this.groups.values()) {
-      if (replica.raft.leader === peer) replica.step({ kind: "peer_unreachable", peer });
+      const { leader, vote } = replica.raft;
+      if ((leader ?? vote) === peer) replica.step({ kind: "peer_unreachable", peer });
     }
   }
 

@@ -385,7 +385,8 @@ function onCompacted(core: Core, snapshot: SnapshotMeta): void {
 
 function onPeerUnreachable(core: Core, peer: ReplicaId): void {
   if (core.leadership !== null) followerUnreachable(core, core.leadership, peer);
-  else if (core.leader === peer) leaderUnreachable(core);
+  // A candidate may have won, and ended before its first heartbeat.
+  else if ((core.leader ?? core.vote) === peer) leaderUnreachable(core);
 }
 
 function onResume(core: Core, heardMs: number): void {

@@ -79,3 +79,17 @@ Deno.test("heartbeats may end without a silent member only when it is gone", () 
   const level = (isGone: boolean) => cluster.node("1").raft.levelMembers(sinceMs, () => isGone);
   assertEquals([level(false), level(true)], [null, ["2"]]);
 });
+
+Deno.test("a successor that ends before its first heartbeat is replaced without a timeout", () => {
+  const cluster = new Cluster();
+  cluster.elect("1");
+  cluster.onDeliver = ({ kind, to }) => {
+    if (kind === "vote_response" && to === "2") cluster.crash("2");
+  };
+  cluster.step("1", { kind: "transfer_leadership", to: "2" });
+  cluster.settle();
+  assertEquals(["1", "3"].map((id) => cluster.status(id).leader), [null, null]);
+  for (const id of ["1", "3"]) cluster.step(id, { kind: "peer_unreachable", peer: "2" });
+  cluster.advance(ELECTION_MS * 0.8);
+  assert(cluster.leader() !== undefined);
+});
