@@ -141,3 +141,16 @@ Deno.test("a leader whose follower has no replica any more wakes its other group
   assertEquals([wakings.size, other.quiescent], [2, true]);
   assertEquals(cluster.replica(leader, "g0").quiescent, false);
 });
+
+Deno.test("a leader that has woken rests again only on answers since then", async () => {
+  const cluster = await quietCluster(1, 50);
+  const leader = cluster.leader("g0")!;
+  const replica = cluster.replica(leader, "g0");
+  await cluster.settle(replica.readBarrier());
+  await cluster.until("it rests, with recent answers", () => replica.quiescent);
+  for (const node of cluster.others(leader)) node.process.pause();
+  // Any input wakes it; this one changes nothing else.
+  replica.step({ kind: "campaign" });
+  await cluster.run(100);
+  assertEquals(replica.quiescent, false);
+});
