@@ -251,8 +251,7 @@ export class Host implements PeerHandler {
     this.options.logger.debug("unreachable", { peer });
     this.ticker.unreachable(peer);
     for (const replica of this.groups.values()) {
-      const { leader, vote } = replica.raft;
-      if ((leader ?? vote) === peer) replica.step({ kind: "peer_unreachable", peer });
+      if (replica.raft.likelyLeader === peer) replica.step({ kind: "peer_unreachable", peer });
     }
   }
 

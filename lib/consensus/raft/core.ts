@@ -175,6 +175,11 @@ export class Core {
     return this.memberships.current;
   }
 
+  /** The leader, or else the candidate of the vote: it may have won without being heard yet. */
+  get likelyLeader(): ReplicaId | null {
+    return this.leader ?? this.vote;
+  }
+
   get isVoter(): boolean {
     return isVoter(this.membership, this.id);
   }

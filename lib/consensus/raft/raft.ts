@@ -141,6 +141,11 @@ export class Raft {
     return this.core.leader;
   }
 
+  /** See {@link Core.likelyLeader}. */
+  get likelyLeader(): ReplicaId | null {
+    return this.core.likelyLeader;
+  }
+
   /** Whom this node has given its vote in the present term: most likely the leader that it had. */
   get vote(): ReplicaId | null {
     return this.core.vote;
@@ -385,8 +390,7 @@ function onCompacted(core: Core, snapshot: SnapshotMeta): void {
 
 function onPeerUnreachable(core: Core, peer: ReplicaId): void {
   if (core.leadership !== null) followerUnreachable(core, core.leadership, peer);
-  // A candidate may have won, and ended before its first heartbeat.
-  else if ((core.leader ?? core.vote) === peer) leaderUnreachable(core);
+  else if (core.likelyLeader === peer) leaderUnreachable(core);
 }
 
 function onResume(core: Core, heardMs: number): void {

@@ -136,7 +136,7 @@ export class SegmentFiles {
       const count = countOf(record);
       if (count === 0) continue;
       const isOther = record.index !== expected || record.term !== run.term;
-      // Releases repaired in place: after that, the way to a run's first entry may begin before it.
+      // In a segment that was patched in place, the walk to a run's first entry may begin before it.
       if (isOther && expected === run.first && position < run.end) continue;
       if (isOther) {
         throw corrupt(path, record.position, `there is another entry than ${expected}`);

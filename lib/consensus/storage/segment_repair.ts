@@ -51,8 +51,8 @@ export class SegmentRepair {
     readonly listed: SegmentFile,
   ) {
     this.first = index.runsOf(listed.number)[0]?.first ?? listed.first;
-    this.last = this.lastLive() ?? listed.first - 1;
     this.lastAtStart = this.lastLive();
+    this.last = this.lastAtStart ?? listed.first - 1;
   }
 
   private lastLive(): Index | null {

@@ -13,7 +13,7 @@ export const storedRequest = t.record({
   requestId: t.text,
   command: t.token,
   answer: t.binary,
-  /** Stamp of its entry, milliseconds since 1970; 0 where an earlier version stored it. */
+  /** Stamp of its entry, milliseconds since 1970; 0 where the stored state has none. */
   timeMs: t.whole,
 });
 export type StoredRequest = t.Decoded<typeof storedRequest>;
