@@ -29,15 +29,9 @@ const operationOf: Readonly<Record<Right, number>> = {
 };
 
 /** An entry of a list. */
-interface Entry {
-  readonly resourceType: number;
-  readonly resourceName: string;
+type Entry = Omit<KafkaRequest<"CreateAcls">["creations"][number], "resourcePatternType"> & {
   readonly patternType: number;
-  readonly principal: string;
-  readonly host: string;
-  readonly operation: number;
-  readonly permissionType: number;
-}
+};
 
 interface Known {
   readonly user: string;

@@ -6,23 +6,15 @@ export interface Api<Request extends Type<unknown, never>, Response extends Type
   readonly key: number;
   /** The versions that are spoken, both included. */
   readonly versions: readonly [from: number, to: number];
-  /** What clients are offered in clusters up to a level, where that is less; null: nothing. */
-  readonly earlier?: {
-    readonly upToLevel: number;
-    readonly versions: readonly [from: number, to: number] | null;
-  };
+  /**
+   * The versions that clusters of the first level offer: a client sees the same at every broker.
+   * Absent where the api came with the second level.
+   */
+  readonly atLevel1?: readonly [from: number, to: number];
   /** The first flexible version; absent where none of those spoken is. */
   readonly flexibleFrom?: number;
   readonly request: Request;
   readonly response: Response;
-}
-
-/** What came with the second level: a client sees the same at every broker. */
-export const fromLevel2 = { upToLevel: 1, versions: null } as const;
-
-/** The versions that clusters of the first level offer. */
-export function atLevel1(from: number, to: number): NonNullable<AnyApi["earlier"]> {
-  return { upToLevel: 1, versions: [from, to] };
 }
 
 export type AnyApi = Api<Type<unknown, never>, Type<unknown, never>>;

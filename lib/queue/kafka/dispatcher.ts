@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { HIGHEST_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
 import type { AnyApi } from "./api.ts";
@@ -139,10 +139,9 @@ export class Dispatcher {
     const names = Object.keys(this.handlers) as ApiName[];
     const level = this.level();
     const apiKeys = names.flatMap((name) => {
-      const { key, versions, earlier }: AnyApi = apis[name];
-      const isEarlier = earlier !== undefined && level <= earlier.upToLevel;
-      const offered = isEarlier ? earlier.versions : versions;
-      if (offered === null) return [];
+      const { key, versions, atLevel1 }: AnyApi = apis[name];
+      const offered = level <= FIRST_LEVEL ? atLevel1 : versions;
+      if (offered === undefined) return [];
       const [minVersion, maxVersion] = offered;
       return [{ apiKey: key, minVersion, maxVersion }];
     });

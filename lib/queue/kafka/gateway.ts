@@ -24,9 +24,12 @@ import { groupHandlers } from "./groups/mod.ts";
 import type { KafkaHost, TopicRight } from "./host.ts";
 import { Login } from "./login.ts";
 import { loginHandlers } from "./login_handlers.ts";
-import { describeClusterHandler, metadataHandler } from "./metadata.ts";
+import {
+  describeClusterHandler,
+  describeTopicPartitionsHandler,
+  metadataHandler,
+} from "./metadata.ts";
 import { listOffsetsHandler, offsetForLeaderEpochHandler } from "./offsets.ts";
-import { describeTopicPartitionsHandler } from "./topic_pages.ts";
 import { TopicConfigs } from "./topic_configs.ts";
 import { operationHandlers } from "./operations.ts";
 import { shareHandlers } from "./share.ts";

@@ -25,15 +25,13 @@ const MANAGERS_TOPIC = "__cluster_metadata";
 const FIRST_MANAGER = 1_000_000;
 const PREFERRED_ELECTION = 0;
 
-/** Partitions that a request names; null for all. */
-type Named = readonly { readonly name: string; readonly indexes: readonly number[] }[] | null;
-
-function isNamed(named: Named): (topic: string, partition: number) => boolean {
-  if (named === null) return () => true;
-  const partitions = new Set(
-    named.flatMap(({ name, indexes }) => indexes.map((index) => `${name}/${index}`)),
-  );
-  return (topic, partition) => partitions.has(`${topic}/${partition}`);
+/** `named`: topics and partitions of a request; undefined for all. */
+function isNamed(
+  named: readonly (readonly [string, readonly number[]])[] | undefined,
+): (topic: string, partition: number) => boolean {
+  if (named === undefined) return () => true;
+  const all = new Set(named.flatMap(([name, indexes]) => indexes.map((at) => `${name}/${at}`)));
+  return (topic, partition) => all.has(`${topic}/${partition}`);
 }
 
 export function operationHandlers(host: KafkaHost, view: ClusterView): Handlers {
@@ -44,13 +42,11 @@ export function operationHandlers(host: KafkaHost, view: ClusterView): Handlers 
     DescribeQuorum: quorumHandler(host),
     DescribeProducers: producersHandler(host),
     async ListConfigResources({ resourceTypes }, { version, peer }) {
-      const { topics, brokers } = await view.read(null).then((metadata) => ({
-        topics: metadata.topics.filter(({ name }) => peer.allows("consume", name)),
-        brokers: view.nodes(metadata),
-      }));
+      const metadata = await view.read(null);
+      const topics = metadata.topics.filter(({ name }) => peer.allows("consume", name));
       const all = [
         ...topics.map(({ name }) => ({ resourceName: name, resourceType: ResourceType.topic })),
-        ...brokers.map(({ nodeId }) => ({
+        ...view.nodes(metadata).map(({ nodeId }) => ({
           resourceName: String(nodeId),
           resourceType: ResourceType.broker,
         })),
@@ -74,8 +70,7 @@ export function operationHandlers(host: KafkaHost, view: ClusterView): Handlers 
 
 function logDirsHandler(host: KafkaHost, view: ClusterView): Handler<"DescribeLogDirs"> {
   return async ({ topics: wanted }, { peer }) => {
-    const indexed = wanted?.map(({ topic, partitions }) => ({ name: topic, indexes: partitions }));
-    const isWanted = isNamed(indexed ?? null);
+    const isWanted = isNamed(wanted?.map(({ topic, partitions }) => [topic, partitions]));
     const { topics } = await view.read(wanted?.map(({ topic }) => topic) ?? null);
     const readable = topics.filter(({ name }) => peer.allows("consume", name));
     const described = await forParts(new Stretch(host.clock), readable, ({ name, partitions }) => {
@@ -119,9 +114,7 @@ function listMovesHandler(
     const byIdentity = await numbersOf(view);
     const numbers = (ids: readonly string[]) =>
       ids.flatMap((id) => byIdentity.get(id)?.nodeId ?? []);
-    const isWanted = isNamed(
-      wanted?.map(({ name, partitionIndexes: indexes }) => ({ name, indexes })) ?? null,
-    );
+    const isWanted = isNamed(wanted?.map(({ name, partitionIndexes }) => [name, partitionIndexes]));
     const moving = partitions.filter((one) =>
       isMoving(one) && isWanted(one.topic, one.partition) && peer.allows("consume", one.topic)
     );
@@ -153,13 +146,7 @@ function reassignmentHandlers(
     replicas: readonly number[] | null,
   ) => {
     const act = `move ${topic}/${partition}`;
-    const found = status.partitions.find((one) =>
-      one.topic === topic && one.partition === partition
-    );
-    if (found === undefined) {
-      const message = `Cannot ${act}: there is no such partition`;
-      throw new KafkaRefusal(kafkaError.unknownTopicOrPartition, message);
-    }
+    const found = partitionIn(status, topic, partition, act);
     const byIdentity = await numbersOf(view);
     const wanted = replicas ?? found.voters.flatMap((id) => byIdentity.get(id)?.nodeId ?? []);
     if (replicas === null && !isMoving(found)) {
@@ -189,6 +176,13 @@ function reassignmentHandlers(
   };
 }
 
+function partitionIn({ partitions }: ClusterStatus, topic: string, index: number, act: string) {
+  const found = partitions.find((one) => one.topic === topic && one.partition === index);
+  if (found !== undefined) return found;
+  const message = `Cannot ${act}: there is no such partition`;
+  throw new KafkaRefusal(kafkaError.unknownTopicOrPartition, message);
+}
+
 /** Whether a partition is on its way to other brokers. */
 function isMoving(partition: PartitionStatus): boolean {
   return partition.voters.length > 0 && !hasItsVoters(partition);
@@ -208,13 +202,10 @@ function electLeadersHandler(host: KafkaHost, view: ClusterView): Handler<"Elect
   ) => {
     const { errorCode, errorMessage } = await outcomeOf(() => {
       requireRight(context, "admin", topic);
-      const found = status.partitions
-        .find((one) => one.topic === topic && one.partition === partitionId);
+      const act = `elect a leader of ${topic}/${partitionId}`;
+      const found = partitionIn(status, topic, partitionId, act);
       const refuse = (code: KafkaRefusal["kafkaCode"], state: string) =>
-        new KafkaRefusal(code, `Cannot elect a leader of ${topic}/${partitionId}: ${state}`);
-      if (found === undefined) {
-        throw refuse(kafkaError.unknownTopicOrPartition, "there is no such partition");
-      }
+        new KafkaRefusal(code, `Cannot ${act}: ${state}`);
       if (electionType !== PREFERRED_ELECTION) {
         const { leader } = found;
         if (leader !== null) throw refuse(kafkaError.electionNotNeeded, "it has one");
@@ -244,19 +235,14 @@ function electLeadersHandler(host: KafkaHost, view: ClusterView): Handler<"Elect
       named,
       (partition, { topic }) => elect(context, electionType, topic, partition, status),
     );
-    const results = elected.map(({ topic, partitions }) => ({
-      topic,
-      partitionResult: partitions,
-    }));
-    if (topicPartitions !== null) return { errorCode: 0, replicaElectionResults: results };
     // Asked for all, Kafka names those only that had to be elected.
-    const needed = results.map(({ topic, partitionResult }) => ({
+    const isAll = topicPartitions === null;
+    const { electionNotNeeded } = kafkaError;
+    const replicaElectionResults = elected.map(({ topic, partitions }) => ({
       topic,
-      partitionResult: partitionResult.filter(({ errorCode }) =>
-        errorCode !== kafkaError.electionNotNeeded
-      ),
-    })).filter(({ partitionResult }) => partitionResult.length > 0);
-    return { errorCode: 0, replicaElectionResults: needed };
+      partitionResult: partitions.filter((one) => !isAll || one.errorCode !== electionNotNeeded),
+    })).filter(({ partitionResult }) => !isAll || partitionResult.length > 0);
+    return { errorCode: 0, replicaElectionResults };
   };
 }
 

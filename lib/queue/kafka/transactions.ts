@@ -20,12 +20,11 @@ import {
 } from "../protocol/mod.ts";
 import type { Handler, Handlers, KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, type KafkaErrorCode, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
-import { askFor, type GroupsHost } from "./groups/host.ts";
+import { askFor, type GroupsHost, transactionErrorOf } from "./groups/host.ts";
 import { listedBy } from "./groups/mod.ts";
 import type { KafkaHost } from "./host.ts";
 import { NamePattern } from "./name_pattern.ts";
 import { forParts, Stretch } from "./parts.ts";
-import { transactionErrorOf } from "./transaction_errors.ts";
 
 /** Clients are to ask again where the last transaction is not closed everywhere after so long. */
 const CLOSING_MS = 1_500;

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import type { KafkaRequest } from "../../../lib/queue/kafka/messages/mod.ts";
-import { describeTopicPartitionsHandler } from "../../../lib/queue/kafka/topic_pages.ts";
+import { describeTopicPartitionsHandler } from "../../../lib/queue/kafka/metadata.ts";
 import { PEER } from "./peer.ts";
 
 Deno.test("pages of any size name each partition once, and each missing topic", async () => {

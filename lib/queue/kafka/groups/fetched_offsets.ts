@@ -4,7 +4,7 @@ import { storedGroupName } from "../../protocol/group_names.ts";
 import { keptOffsetMethod } from "../../protocol/mod.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError } from "../error_codes.ts";
-import type { KafkaRequest } from "../messages/mod.ts";
+import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
 import { forPartitions, forParts, Stretch } from "../parts.ts";
 import { underNames } from "../topic_ids.ts";
 import { type GroupsHost, isGroupName, mayConsume, REQUEST_MS, viewOf } from "./host.ts";
@@ -22,13 +22,9 @@ interface FoundTopic {
   readonly partitions: readonly FetchedPartition[];
 }
 
-interface FetchedPartition {
-  readonly partitionIndex: number;
-  readonly committedOffset: number;
-  readonly committedLeaderEpoch?: number;
-  readonly metadata: string;
-  readonly errorCode: number;
-}
+type FetchedPartition = NonNullable<
+  KafkaResponse<"OffsetFetch">["topics"]
+>[number]["partitions"][number];
 
 interface Found {
   readonly errorCode: number;

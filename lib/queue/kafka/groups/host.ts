@@ -1,13 +1,9 @@
-/** What the handlers of consumer groups need of their broker, and what they share. */
+/** What the handlers of groups and transactions need of their broker, and what they share. */
 
-import type { Clock } from "../../../base/clock.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
 import { askerOf } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/access.ts";
-import type { Client } from "../../client/client.ts";
-import type { GroupRequests } from "../../client/group_requests.ts";
-import { askHome, type HomesAccess } from "../../client/homes.ts";
-import type { Managers } from "../../client/managers.ts";
+import { askHome, type HomesAccess, isWithoutHomes } from "../../client/homes.ts";
 import {
   type Asker,
   type KafkaGroupRefusal,
@@ -16,8 +12,10 @@ import {
   type Method,
 } from "../../protocol/mod.ts";
 import type { KafkaPeer, RequestContext } from "../dispatcher.ts";
-import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
+import { kafkaError, type KafkaErrorCode, kafkaErrorOf } from "../error_codes.ts";
+import type { KafkaHost } from "../host.ts";
 import type { TopicIds } from "../topic_ids.ts";
+import { toTrilogError } from "../../../base/errors.ts";
 
 /** A broker as Kafka clients see it. */
 export interface CoordinatorNode {
@@ -32,18 +30,9 @@ export interface LivingNode extends CoordinatorNode {
   readonly isConnected: boolean;
 }
 
-export interface GroupsHost {
-  readonly clock: Clock;
-  readonly managers: Pick<Managers, "request">;
-  /** Who coordinates groups. */
-  readonly groups: Pick<GroupRequests, "request" | "of">;
-  /** Reaches the leaders of all partitions. */
-  readonly queue: Pick<Client, "partitionRequest" | "topic">;
-  /** Makes ids that are never made again. */
-  readonly newRequestId: () => string;
+export interface GroupsHost
+  extends Pick<KafkaHost, "clock" | "managers" | "groups" | "queue" | "newRequestId" | "level"> {
   readonly topicIds: TopicIds;
-  /** See `KafkaHost`. */
-  readonly level?: () => number;
   /** This broker, and all that live; rejects while they are not known. */
   nodes(): Promise<{ readonly self: CoordinatorNode; readonly alive: readonly LivingNode[] }>;
 }
@@ -130,4 +119,17 @@ const codes: Readonly<Record<KafkaGroupRefusal, KafkaErrorCode>> = {
 /** The error code of what a manager said; null: it said nothing. */
 export function codeOf(refusal: KafkaGroupRefusal | undefined): KafkaErrorCode {
   return refusal === undefined ? kafkaError.coordinatorNotAvailable : codes[refusal];
+}
+
+/** Why a transaction does not go on. `knowsFenced`: the client's version has the code for that. */
+export function transactionErrorOf(thrown: unknown, knowsFenced: boolean): KafkaErrorCode {
+  const { code, retryable } = toTrilogError(thrown);
+  if (code === "producer_fenced") {
+    return knowsFenced ? kafkaError.producerFenced : kafkaError.invalidProducerEpoch;
+  }
+  if (code === "no_such_producer") return kafkaError.invalidProducerIdMapping;
+  if (code === "not_authorized" || isWithoutHomes(thrown)) {
+    return kafkaError.transactionalIdAuthorizationFailed;
+  }
+  return retryable ? kafkaError.concurrentTransactions : kafkaErrorOf(thrown);
 }

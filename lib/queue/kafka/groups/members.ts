@@ -1,17 +1,20 @@
 /** Members of consumer groups: what they ask for goes to the leading manager. */
 
+import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { limits } from "../../../base/limits.ts";
 import { RecentMap } from "../../../base/lru.ts";
 import {
   joinKafkaGroupMethod,
   type JoinKafkaGroupRequest,
+  type KafkaGroupRefusal,
   kafkaHeartbeatMethod,
+  type KafkaHeartbeatRequest,
   leaveKafkaGroupMethod,
   syncKafkaGroupMethod,
 } from "../../protocol/mod.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
-import type { Handler } from "../dispatcher.ts";
-import { kafkaError } from "../error_codes.ts";
+import type { Handler, RequestContext } from "../dispatcher.ts";
+import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
 import type { MemberRights } from "./rights.ts";
 import {
@@ -34,7 +37,6 @@ const MOST_ISSUED = 10_000;
 const MOST_PROTOCOLS = 64;
 /** From this version on a client joins with an id that it was given before. */
 const ID_REQUIRED_FROM = 4;
-const NOTHING = new Uint8Array(0);
 
 /** The error code for a join that no group could take. */
 function faultOfJoin({ groupId, sessionTimeoutMs, protocols }: KafkaRequest<"JoinGroup">): number {
@@ -120,52 +122,52 @@ export function joinGroupHandler(host: GroupsHost, rights: MemberRights): Handle
   };
 }
 
+/** How a request names the member that it is from. */
+type Naming = KafkaRequest<"Heartbeat">;
+
+/** Has `ask` ask the coordinator for a member, where the client may speak for that one. */
+async function asMember<Answer extends { readonly refusal: KafkaGroupRefusal }>(
+  rights: MemberRights,
+  { groupId: group, generationId, memberId: member, groupInstanceId: instance }: Naming,
+  context: RequestContext,
+  ask: (named: Omit<KafkaHeartbeatRequest, "commits">) => Promise<Answer | null>,
+): Promise<{ readonly errorCode: KafkaErrorCode; readonly answer: Answer | null }> {
+  if (!isGroupName(group)) return { errorCode: kafkaError.invalidGroupId, answer: null };
+  const errorCode = await rights.refusal(context, group, [{ id: member, instance }]);
+  if (errorCode !== kafkaError.none) return { errorCode, answer: null };
+  const answer = await ask({ group, generation: presentOrNone(generationId), member, instance });
+  if (answer?.refusal === "none") rights.speaksFor(context.peer, group, { id: member, instance });
+  return { errorCode: codeOf(answer?.refusal), answer };
+}
+
 export function syncGroupHandler(host: GroupsHost, rights: MemberRights): Handler<"SyncGroup"> {
   return async (request, context) => {
-    const { groupId, generationId, memberId, groupInstanceId, assignments } = request;
-    if (!isGroupName(groupId)) {
-      return { errorCode: kafkaError.invalidGroupId, assignment: NOTHING };
-    }
-    const member = { id: memberId, instance: groupInstanceId };
-    const refusal = await rights.refusal(context, groupId, [member]);
-    if (refusal !== kafkaError.none) return { errorCode: refusal, assignment: NOTHING };
-    const answer = await untilAnswered(host, context.peer.signal, syncKafkaGroupMethod, {
-      group: groupId,
-      generation: presentOrNone(generationId),
-      member: memberId,
-      instance: groupInstanceId,
-      assignments: assignments.map(({ memberId, assignment }) => ({
-        member: memberId,
+    const { errorCode, answer } = await asMember(rights, request, context, async (named) => {
+      const assignments = request.assignments.map(({ memberId: member, assignment }) => ({
+        member,
         assignment,
-      })),
-      maxWaitMs: LONGEST_HOLD_MS,
+      }));
+      const sync = { ...named, assignments, maxWaitMs: LONGEST_HOLD_MS };
+      const answer = await untilAnswered(host, context.peer.signal, syncKafkaGroupMethod, sync);
+      return answer?.pending ? null : answer;
     });
-    if (answer === null || answer.pending) {
-      return { errorCode: kafkaError.coordinatorNotAvailable, assignment: NOTHING };
-    }
-    if (answer.refusal === "none") rights.speaksFor(context.peer, groupId, member);
-    const errorCode = codeOf(answer.refusal);
+    if (answer === null) return { errorCode, assignment: EMPTY_BYTES };
     const { protocolType, protocolName } = request;
     return { errorCode, protocolType, protocolName, assignment: answer.assignment };
   };
 }
 
-export function heartbeatHandler(host: GroupsHost, rights: MemberRights): Handler<"Heartbeat"> {
-  return async ({ groupId, generationId, memberId, groupInstanceId }, context) => {
-    if (!isGroupName(groupId)) return { errorCode: kafkaError.invalidGroupId };
-    const member = { id: memberId, instance: groupInstanceId };
-    const refusal = await rights.refusal(context, groupId, [member]);
-    if (refusal !== kafkaError.none) return { errorCode: refusal };
-    const answer = await askCoordinator(host, kafkaHeartbeatMethod, {
-      group: groupId,
-      generation: presentOrNone(generationId),
-      member: memberId,
-      instance: groupInstanceId,
-      commits: false,
-    });
-    if (answer?.refusal === "none") rights.speaksFor(context.peer, groupId, member);
-    return { errorCode: codeOf(answer?.refusal) };
-  };
+/** A member's sign of life. `commits`: it asks whether it may commit offsets. */
+export function heartbeat(
+  host: GroupsHost,
+  rights: MemberRights,
+  request: Naming,
+  context: RequestContext,
+  commits: boolean,
+) {
+  return asMember(rights, request, context, (named) => {
+    return askCoordinator(host, kafkaHeartbeatMethod, { ...named, commits });
+  });
 }
 
 export function leaveGroupHandler(host: GroupsHost, rights: MemberRights): Handler<"LeaveGroup"> {

@@ -18,12 +18,7 @@ import {
 } from "./host.ts";
 import { consumerGroupDescribeHandler, ConsumerMembers } from "./consumers.ts";
 import { offsetFetchHandler } from "./fetched_offsets.ts";
-import {
-  heartbeatHandler,
-  joinGroupHandler,
-  leaveGroupHandler,
-  syncGroupHandler,
-} from "./members.ts";
+import { heartbeat, joinGroupHandler, leaveGroupHandler, syncGroupHandler } from "./members.ts";
 import { MemberRights } from "./rights.ts";
 import { offsetCommitHandler, offsetDeleteHandler } from "./offsets.ts";
 import { transactionalOffsetsHandler } from "./transactional_offsets.ts";
@@ -37,7 +32,10 @@ export function groupHandlers(host: GroupsHost): Handlers {
     FindCoordinator: findCoordinatorHandler(host),
     JoinGroup: underStoredName(joinGroupHandler(host, rights)),
     SyncGroup: underStoredName(syncGroupHandler(host, rights)),
-    Heartbeat: underStoredName(heartbeatHandler(host, rights)),
+    Heartbeat: underStoredName(async (request, context) => {
+      const { errorCode } = await heartbeat(host, rights, request, context, false);
+      return { errorCode };
+    }),
     LeaveGroup: underStoredName(leaveGroupHandler(host, rights)),
     ConsumerGroupHeartbeat: underStoredName(consumers.heartbeat),
     ConsumerGroupDescribe: consumerGroupDescribeHandler(host),

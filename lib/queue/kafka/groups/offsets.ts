@@ -6,7 +6,6 @@ import { limits } from "../../../base/limits.ts";
 import { PartitionReads } from "../../client/partition_reads.ts";
 import {
   HOMES_SINCE,
-  kafkaHeartbeatMethod,
   keepOffsetMethod,
   type RequestOf,
   reserveGenerationMethod,
@@ -18,17 +17,15 @@ import type { KafkaRequest } from "../messages/mod.ts";
 import { forParts, Stretch } from "../parts.ts";
 import { underNames } from "../topic_ids.ts";
 import {
-  askCoordinator,
-  codeOf,
   type GroupsHost,
   isGroupName,
   isTemporary,
   mayConsume,
-  presentOrNone,
   REQUEST_MS,
   viewOf,
 } from "./host.ts";
 import type { ConsumerMembers } from "./consumers.ts";
+import { heartbeat } from "./members.ts";
 import type { MemberRights } from "./rights.ts";
 
 /** Committed by clients that reset a group to the beginning. */
@@ -164,24 +161,14 @@ async function consumerStanding(
 async function standingOfMember(
   host: GroupsHost,
   rights: MemberRights,
-  { groupId: group, generationId, memberId, groupInstanceId }: Committer,
+  request: Committer,
   context: RequestContext,
 ): Promise<Standing | null> {
+  const { generationId, memberId } = request;
   if (memberId === "" && generationId < 0) return null;
-  if (!isGroupName(group)) return { errorCode: kafkaError.invalidGroupId };
-  const named = { id: memberId, instance: groupInstanceId };
-  const errorCode = await rights.refusal(context, group, [named]);
-  if (errorCode !== kafkaError.none) return { errorCode };
-  const answer = await askCoordinator(host, kafkaHeartbeatMethod, {
-    group,
-    generation: presentOrNone(generationId),
-    member: memberId,
-    instance: groupInstanceId,
-    commits: true,
-  });
+  const { errorCode, answer } = await heartbeat(host, rights, request, context, true);
   if (answer?.refusal === "unknown_member" && generationId < 0) return null;
-  if (answer?.refusal !== "none") return { errorCode: codeOf(answer?.refusal) };
-  rights.speaksFor(context.peer, group, named);
+  if (answer?.refusal !== "none") return { errorCode };
   return { generation: generationId, born: answer.born };
 }
 

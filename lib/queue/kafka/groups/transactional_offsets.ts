@@ -8,9 +8,15 @@ import { keepOffsetsMethod, type TransactionalOffset } from "../../protocol/mod.
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
-import { transactionErrorOf } from "../transaction_errors.ts";
 import type { ConsumerMembers } from "./consumers.ts";
-import { askFor, type GroupsHost, isGroupName, mayConsume, viewOf } from "./host.ts";
+import {
+  askFor,
+  type GroupsHost,
+  isGroupName,
+  mayConsume,
+  transactionErrorOf,
+  viewOf,
+} from "./host.ts";
 import { leaderEpochOf, partitionError, reserve, type Standings, standingsOf } from "./offsets.ts";
 import type { MemberRights } from "./rights.ts";
 

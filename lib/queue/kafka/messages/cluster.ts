@@ -1,16 +1,14 @@
 /** PURE. Apis about the cluster: its versions, its brokers, its topics and their leaders. */
 
-import { api, atLevel1 } from "../api.ts";
+import { api } from "../api.ts";
 import * as t from "../schema.ts";
+import { answered, UNKNOWN_OPERATIONS } from "./shared.ts";
 
-/** Operations that the client is allowed: not known. */
-const UNKNOWN_OPERATIONS = -(2 ** 31);
-
-export const apiVersions = api({
+export const ApiVersions = api({
   key: 18,
   versions: [0, 5],
   flexibleFrom: 3,
-  earlier: atLevel1(0, 3),
+  atLevel1: [0, 3],
   request: {
     clientSoftwareName: t.since(3, t.string, ""),
     clientSoftwareVersion: t.since(3, t.string, ""),
@@ -25,11 +23,11 @@ export const apiVersions = api({
   },
 });
 
-export const metadata = api({
+export const Metadata = api({
   key: 3,
   versions: [0, 13],
   flexibleFrom: 9,
-  earlier: atLevel1(0, 8),
+  atLevel1: [0, 8],
   request: {
     /** Version 0 names all topics by an empty list, later ones by null. */
     topics: t.nullable(
@@ -78,20 +76,18 @@ export const metadata = api({
 /** Whether brokers (1) or controllers are asked for. */
 const endpointType = t.since(1, t.int8, 1);
 
-export const describeCluster = api({
+export const DescribeCluster = api({
   key: 60,
   versions: [0, 2],
   flexibleFrom: 0,
-  earlier: atLevel1(0, 0),
+  atLevel1: [0, 0],
   request: {
     includeClusterAuthorizedOperations: t.bool,
     endpointType,
     includeFencedBrokers: t.since(2, t.bool, false),
   },
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
-    errorCode: t.int16,
-    errorMessage: t.optional(t.nullable(t.string), null),
+    ...answered,
     endpointType,
     clusterId: t.string,
     controllerId: t.optional(t.int32, -1),

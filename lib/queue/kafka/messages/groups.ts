@@ -1,7 +1,8 @@
 /** PURE. Apis of consumer groups: their members, and the offsets that they commit. */
 
-import { api, atLevel1 } from "../api.ts";
+import { api } from "../api.ts";
 import * as t from "../schema.ts";
+import { outcome, throttleTimeMs, topicErrors, UNKNOWN_OPERATIONS } from "./shared.ts";
 
 /** The name under which a member returns; null where it has none. */
 const groupInstanceId = (from: number) => t.since(from, t.nullable(t.string), null);
@@ -14,11 +15,11 @@ const memberFields = (from: number) => ({
   groupInstanceId: groupInstanceId(from),
 });
 
-export const findCoordinator = api({
+export const FindCoordinator = api({
   key: 10,
   versions: [0, 6],
   flexibleFrom: 3,
-  earlier: atLevel1(0, 2),
+  atLevel1: [0, 2],
   request: {
     key: t.within(0, 3, t.string, ""),
     keyType: t.since(1, t.int8, 0),
@@ -38,8 +39,7 @@ export const findCoordinator = api({
         nodeId: t.int32,
         host: t.string,
         port: t.int32,
-        errorCode: t.int16,
-        errorMessage: t.optional(t.nullable(t.string), null),
+        ...outcome,
       }),
       [],
     ),
@@ -49,11 +49,11 @@ export const findCoordinator = api({
 /** Why a member joins again, for people. */
 const reason = t.since(8, t.nullable(t.string), null);
 
-export const joinGroup = api({
+export const JoinGroup = api({
   key: 11,
   versions: [0, 9],
   flexibleFrom: 6,
-  earlier: atLevel1(0, 5),
+  atLevel1: [0, 5],
   request: {
     groupId: t.string,
     sessionTimeoutMs: t.int32,
@@ -87,11 +87,11 @@ const protocolInUse = {
   protocolName: t.since(5, t.nullable(t.string), null),
 };
 
-export const syncGroup = api({
+export const SyncGroup = api({
   key: 14,
   versions: [0, 5],
   flexibleFrom: 4,
-  earlier: atLevel1(0, 3),
+  atLevel1: [0, 3],
   request: {
     ...memberFields(3),
     ...protocolInUse,
@@ -105,20 +105,20 @@ export const syncGroup = api({
   },
 });
 
-export const heartbeat = api({
+export const Heartbeat = api({
   key: 12,
   versions: [0, 4],
   flexibleFrom: 4,
-  earlier: atLevel1(0, 3),
+  atLevel1: [0, 3],
   request: memberFields(3),
   response: { throttleTimeMs: t.since(1, t.int32, 0), errorCode: t.int16 },
 });
 
-export const leaveGroup = api({
+export const LeaveGroup = api({
   key: 13,
   versions: [0, 5],
   flexibleFrom: 4,
-  earlier: atLevel1(0, 3),
+  atLevel1: [0, 3],
   request: {
     groupId: t.string,
     memberId: t.within(0, 2, t.string, ""),
@@ -143,11 +143,11 @@ export const leaveGroup = api({
   },
 });
 
-export const offsetCommit = api({
+export const OffsetCommit = api({
   key: 8,
   versions: [2, 10],
   flexibleFrom: 8,
-  earlier: atLevel1(2, 7),
+  atLevel1: [2, 7],
   request: {
     ...memberFields(7),
     retentionTimeMs: t.within(2, 4, t.int64, -1),
@@ -178,11 +178,11 @@ const fetchedPartitions = t.array({
   errorCode: t.int16,
 });
 
-export const offsetFetch = api({
+export const OffsetFetch = api({
   key: 9,
   versions: [1, 10],
   flexibleFrom: 6,
-  earlier: atLevel1(1, 5),
+  atLevel1: [1, 5],
   request: {
     groupId: t.within(0, 7, t.string, ""),
     /** Null names all partitions for which the group has an offset. */
@@ -220,11 +220,11 @@ export const offsetFetch = api({
   },
 });
 
-export const describeGroups = api({
+export const DescribeGroups = api({
   key: 15,
   versions: [0, 6],
   flexibleFrom: 5,
-  earlier: atLevel1(0, 4),
+  atLevel1: [0, 4],
   request: { groups: t.array(t.string), includeAuthorizedOperations: t.since(3, t.bool, false) },
   response: {
     throttleTimeMs: t.since(1, t.int32, 0),
@@ -243,16 +243,16 @@ export const describeGroups = api({
         memberMetadata: t.bytes,
         memberAssignment: t.bytes,
       }),
-      authorizedOperations: t.since(3, t.int32, -(2 ** 31)),
+      authorizedOperations: t.since(3, t.int32, UNKNOWN_OPERATIONS),
     }),
   },
 });
 
-export const listGroups = api({
+export const ListGroups = api({
   key: 16,
   versions: [0, 5],
   flexibleFrom: 3,
-  earlier: atLevel1(0, 2),
+  atLevel1: [0, 2],
   request: {
     statesFilter: t.since(4, t.array(t.string), []),
     typesFilter: t.since(5, t.array(t.string), []),
@@ -269,14 +269,14 @@ export const listGroups = api({
   },
 });
 
-export const deleteGroups = api({
+export const DeleteGroups = api({
   key: 42,
   versions: [0, 3],
   flexibleFrom: 2,
-  earlier: atLevel1(0, 1),
+  atLevel1: [0, 1],
   request: { groupsNames: t.array(t.string) },
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
+    throttleTimeMs,
     results: t.array({
       groupId: t.string,
       errorCode: t.int16,
@@ -285,19 +285,13 @@ export const deleteGroups = api({
   },
 });
 
-export const offsetDelete = api({
+export const OffsetDelete = api({
   key: 47,
   versions: [0, 0],
+  atLevel1: [0, 0],
   request: {
     groupId: t.string,
     topics: t.array({ name: t.string, partitions: t.array({ partitionIndex: t.int32 }) }),
   },
-  response: {
-    errorCode: t.int16,
-    throttleTimeMs: t.optional(t.int32, 0),
-    topics: t.array({
-      name: t.string,
-      partitions: t.array({ partitionIndex: t.int32, errorCode: t.int16 }),
-    }),
-  },
+  response: { errorCode: t.int16, throttleTimeMs, topics: topicErrors },
 });

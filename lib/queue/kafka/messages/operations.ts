@@ -1,16 +1,13 @@
 /** PURE. Apis by which operators' tools look at a cluster and have it move partitions. */
 
-import { api, fromLevel2 } from "../api.ts";
+import { api } from "../api.ts";
 import * as t from "../schema.ts";
+import { answered, outcome, partitionOutcomes, throttleTimeMs } from "./shared.ts";
 
-const throttleTimeMs = t.optional(t.int32, 0);
-const errorMessage = t.optional(t.nullable(t.string), null);
-
-export const describeLogDirs = api({
+export const DescribeLogDirs = api({
   key: 35,
   versions: [0, 4],
   flexibleFrom: 2,
-  earlier: fromLevel2,
   request: { topics: t.nullable(t.array({ topic: t.string, partitions: t.array(t.int32) })) },
   response: {
     throttleTimeMs,
@@ -33,19 +30,16 @@ export const describeLogDirs = api({
   },
 });
 
-export const listPartitionReassignments = api({
+export const ListPartitionReassignments = api({
   key: 46,
   versions: [0, 0],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: {
     timeoutMs: t.int32,
     topics: t.nullable(t.array({ name: t.string, partitionIndexes: t.array(t.int32) })),
   },
   response: {
-    throttleTimeMs,
-    errorCode: t.int16,
-    errorMessage,
+    ...answered,
     topics: t.array({
       name: t.string,
       partitions: t.array({
@@ -58,11 +52,10 @@ export const listPartitionReassignments = api({
   },
 });
 
-export const alterPartitionReassignments = api({
+export const AlterPartitionReassignments = api({
   key: 45,
   versions: [0, 1],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: {
     timeoutMs: t.int32,
     allowReplicationFactorChange: t.since(1, t.bool, true),
@@ -78,20 +71,15 @@ export const alterPartitionReassignments = api({
   response: {
     throttleTimeMs,
     allowReplicationFactorChange: t.since(1, t.bool, true),
-    errorCode: t.int16,
-    errorMessage,
-    responses: t.array({
-      name: t.string,
-      partitions: t.array({ partitionIndex: t.int32, errorCode: t.int16, errorMessage }),
-    }),
+    ...outcome,
+    responses: t.array({ name: t.string, partitions: partitionOutcomes }),
   },
 });
 
-export const electLeaders = api({
+export const ElectLeaders = api({
   key: 43,
   versions: [0, 2],
   flexibleFrom: 2,
-  earlier: fromLevel2,
   request: {
     electionType: t.since(1, t.int8, 0),
     topicPartitions: t.nullable(t.array({ topic: t.string, partitions: t.array(t.int32) })),
@@ -102,7 +90,7 @@ export const electLeaders = api({
     errorCode: t.since(1, t.int16, 0),
     replicaElectionResults: t.array({
       topic: t.string,
-      partitionResult: t.array({ partitionId: t.int32, errorCode: t.int16, errorMessage }),
+      partitionResult: t.array({ partitionId: t.int32, ...outcome }),
     }),
   },
 });
@@ -115,11 +103,10 @@ const replicaStates = t.array({
   lastCaughtUpTimestamp: t.since(1, t.int64, -1),
 });
 
-export const describeQuorum = api({
+export const DescribeQuorum = api({
   key: 55,
   versions: [0, 2],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: {
     topics: t.array({ topicName: t.string, partitions: t.array({ partitionIndex: t.int32 }) }),
   },
@@ -150,11 +137,10 @@ export const describeQuorum = api({
   },
 });
 
-export const describeProducers = api({
+export const DescribeProducers = api({
   key: 61,
   versions: [0, 0],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: { topics: t.array({ name: t.string, partitionIndexes: t.array(t.int32) }) },
   response: {
     throttleTimeMs,
@@ -162,8 +148,7 @@ export const describeProducers = api({
       name: t.string,
       partitions: t.array({
         partitionIndex: t.int32,
-        errorCode: t.int16,
-        errorMessage,
+        ...outcome,
         activeProducers: t.array({
           producerId: t.int64,
           producerEpoch: t.int32,
@@ -177,11 +162,10 @@ export const describeProducers = api({
   },
 });
 
-export const listTransactions = api({
+export const ListTransactions = api({
   key: 66,
   versions: [0, 2],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: {
     stateFilters: t.array(t.string),
     producerIdFilters: t.array(t.int64),
@@ -200,11 +184,10 @@ export const listTransactions = api({
   },
 });
 
-export const listConfigResources = api({
+export const ListConfigResources = api({
   key: 74,
   versions: [0, 1],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: { resourceTypes: t.since(1, t.array(t.int8), []) },
   response: {
     throttleTimeMs,
@@ -215,19 +198,16 @@ export const listConfigResources = api({
 
 const quotaEntity = t.array({ entityType: t.string, entityName: t.nullable(t.string) });
 
-export const describeClientQuotas = api({
+export const DescribeClientQuotas = api({
   key: 48,
   versions: [0, 1],
   flexibleFrom: 1,
-  earlier: fromLevel2,
   request: {
     components: t.array({ entityType: t.string, matchType: t.int8, match: t.nullable(t.string) }),
     strict: t.bool,
   },
   response: {
-    throttleTimeMs,
-    errorCode: t.int16,
-    errorMessage,
+    ...answered,
     entries: t.nullable(t.array({
       entity: quotaEntity,
       values: t.array({ key: t.string, value: t.float64 }),
@@ -235,11 +215,10 @@ export const describeClientQuotas = api({
   },
 });
 
-export const alterClientQuotas = api({
+export const AlterClientQuotas = api({
   key: 49,
   versions: [0, 1],
   flexibleFrom: 1,
-  earlier: fromLevel2,
   request: {
     entries: t.array({
       entity: quotaEntity,
@@ -249,6 +228,6 @@ export const alterClientQuotas = api({
   },
   response: {
     throttleTimeMs,
-    entries: t.array({ errorCode: t.int16, errorMessage, entity: quotaEntity }),
+    entries: t.array({ ...outcome, entity: quotaEntity }),
   },
 });

@@ -1,13 +1,14 @@
 /** PURE. Apis that write, read and find records. */
 
-import { api, atLevel1 } from "../api.ts";
+import { api } from "../api.ts";
 import * as t from "../schema.ts";
+import { throttleTimeMs } from "./shared.ts";
 
-export const produce = api({
+export const Produce = api({
   key: 0,
   versions: [0, 13],
   flexibleFrom: 9,
-  earlier: atLevel1(0, 7),
+  atLevel1: [0, 7],
   request: {
     transactionalId: t.since(3, t.nullable(t.string), null),
     acks: t.int16,
@@ -49,11 +50,11 @@ const fetchedTopic = {
   topicId: t.since(13, t.uuid, t.NO_UUID),
 };
 
-export const fetch = api({
+export const Fetch = api({
   key: 1,
   versions: [4, 18],
   flexibleFrom: 12,
-  earlier: atLevel1(4, 11),
+  atLevel1: [4, 11],
   request: {
     replicaId: t.within(0, 14, t.int32, -1),
     maxWaitMs: t.int32,
@@ -80,7 +81,7 @@ export const fetch = api({
     rackId: t.since(11, t.string, ""),
   },
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
+    throttleTimeMs,
     errorCode: t.since(7, t.int16, 0),
     sessionId: t.since(7, t.int32, 0),
     responses: t.array({
@@ -102,11 +103,11 @@ export const fetch = api({
   },
 });
 
-export const listOffsets = api({
+export const ListOffsets = api({
   key: 2,
   versions: [0, 11],
   flexibleFrom: 6,
-  earlier: atLevel1(0, 4),
+  atLevel1: [0, 4],
   request: {
     replicaId: t.optional(t.int32, -1),
     isolationLevel: t.since(2, t.int8, 0),
@@ -137,11 +138,11 @@ export const listOffsets = api({
   },
 });
 
-export const offsetForLeaderEpoch = api({
+export const OffsetForLeaderEpoch = api({
   key: 23,
   versions: [0, 4],
   flexibleFrom: 4,
-  earlier: atLevel1(0, 3),
+  atLevel1: [0, 3],
   request: {
     replicaId: t.since(3, t.int32, -2),
     topics: t.array({
@@ -163,12 +164,12 @@ export const offsetForLeaderEpoch = api({
   },
 });
 
-export const initProducerId = api({
+export const InitProducerId = api({
   key: 22,
   // Kafka may still change version 6, which its own clients do not use.
   versions: [0, 5],
   flexibleFrom: 2,
-  earlier: atLevel1(0, 1),
+  atLevel1: [0, 1],
   request: {
     transactionalId: t.nullable(t.string),
     transactionTimeoutMs: t.int32,
@@ -176,18 +177,18 @@ export const initProducerId = api({
     producerEpoch: t.since(3, t.int16, -1),
   },
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
+    throttleTimeMs,
     errorCode: t.int16,
     producerId: t.optional(t.int64, -1),
     producerEpoch: t.int16,
   },
 });
 
-export const deleteRecords = api({
+export const DeleteRecords = api({
   key: 21,
   versions: [0, 2],
   flexibleFrom: 2,
-  earlier: atLevel1(0, 1),
+  atLevel1: [0, 1],
   request: {
     topics: t.array({
       name: t.string,
@@ -196,7 +197,7 @@ export const deleteRecords = api({
     timeoutMs: t.int32,
   },
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
+    throttleTimeMs,
     topics: t.array({
       name: t.string,
       partitions: t.array({ partitionIndex: t.int32, lowWatermark: t.int64, errorCode: t.int16 }),

@@ -1,35 +1,28 @@
-/** PURE. Apis about users, their passwords and their rights. */
+/** PURE. Apis about users, their logins, their passwords and their rights. */
 
-import { api, fromLevel2 } from "../api.ts";
+import { api } from "../api.ts";
 import * as t from "../schema.ts";
+import { answered, outcome, throttleTimeMs } from "./shared.ts";
 
-const throttleTimeMs = t.optional(t.int32, 0);
-const errorMessage = t.optional(t.nullable(t.string), null);
-
-export const describeUserScramCredentials = api({
+export const DescribeUserScramCredentials = api({
   key: 50,
   versions: [0, 0],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: { users: t.nullable(t.array({ name: t.string })) },
   response: {
-    throttleTimeMs,
-    errorCode: t.int16,
-    errorMessage,
+    ...answered,
     results: t.array({
       user: t.string,
-      errorCode: t.int16,
-      errorMessage,
+      ...outcome,
       credentialInfos: t.array({ mechanism: t.int8, iterations: t.int32 }),
     }),
   },
 });
 
-export const alterUserScramCredentials = api({
+export const AlterUserScramCredentials = api({
   key: 51,
   versions: [0, 0],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: {
     deletions: t.array({ name: t.string, mechanism: t.int8 }),
     upsertions: t.array({
@@ -42,7 +35,7 @@ export const alterUserScramCredentials = api({
   },
   response: {
     throttleTimeMs,
-    results: t.array({ user: t.string, errorCode: t.int16, errorMessage }),
+    results: t.array({ user: t.string, ...outcome }),
   },
 });
 
@@ -66,16 +59,13 @@ const entry = {
   permissionType: t.int8,
 };
 
-export const describeAcls = api({
+export const DescribeAcls = api({
   key: 29,
   versions: [0, 3],
   flexibleFrom: 2,
-  earlier: fromLevel2,
   request: filter,
   response: {
-    throttleTimeMs,
-    errorCode: t.int16,
-    errorMessage,
+    ...answered,
     resources: t.array({
       resourceType: t.int8,
       resourceName: t.string,
@@ -85,11 +75,10 @@ export const describeAcls = api({
   },
 });
 
-export const createAcls = api({
+export const CreateAcls = api({
   key: 30,
   versions: [0, 3],
   flexibleFrom: 2,
-  earlier: fromLevel2,
   request: {
     creations: t.array({
       resourceType: t.int8,
@@ -98,28 +87,46 @@ export const createAcls = api({
       ...entry,
     }),
   },
-  response: { throttleTimeMs, results: t.array({ errorCode: t.int16, errorMessage }) },
+  response: { throttleTimeMs, results: t.array({ ...outcome }) },
 });
 
-export const deleteAcls = api({
+export const DeleteAcls = api({
   key: 31,
   versions: [0, 3],
   flexibleFrom: 2,
-  earlier: fromLevel2,
   request: { filters: t.array(filter) },
   response: {
     throttleTimeMs,
     filterResults: t.array({
-      errorCode: t.int16,
-      errorMessage,
+      ...outcome,
       matchingAcls: t.array({
-        errorCode: t.int16,
-        errorMessage,
+        ...outcome,
         resourceType: t.int8,
         resourceName: t.string,
         patternType: t.since(1, t.int8, LITERAL),
         ...entry,
       }),
     }),
+  },
+});
+
+export const SaslHandshake = api({
+  key: 17,
+  versions: [0, 1],
+  atLevel1: [0, 1],
+  request: { mechanism: t.string },
+  response: { errorCode: t.int16, mechanisms: t.array(t.string) },
+});
+
+export const SaslAuthenticate = api({
+  key: 36,
+  versions: [0, 2],
+  flexibleFrom: 2,
+  atLevel1: [0, 1],
+  request: { authBytes: t.bytes },
+  response: {
+    ...outcome,
+    authBytes: t.bytes,
+    sessionLifetimeMs: t.since(1, t.int64, 0),
   },
 });

@@ -1,13 +1,22 @@
 /** PURE. Apis of share groups (KIP-932), whose members take messages one by one. */
 
-import { api, fromLevel2 } from "../api.ts";
+import { api } from "../api.ts";
 import * as t from "../schema.ts";
+import {
+  answered,
+  describedAssignment,
+  groupDescription,
+  heartbeatResponse,
+  outcome,
+  partitionOutcomes,
+  throttleTimeMs,
+  topicPartitions,
+} from "./shared.ts";
 
-export const shareGroupHeartbeat = api({
+export const ShareGroupHeartbeat = api({
   key: 76,
   versions: [1, 1],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: {
     groupId: t.string,
     memberId: t.string,
@@ -15,17 +24,7 @@ export const shareGroupHeartbeat = api({
     rackId: t.nullable(t.string),
     subscribedTopicNames: t.nullable(t.array(t.string)),
   },
-  response: {
-    throttleTimeMs: t.optional(t.int32, 0),
-    errorCode: t.int16,
-    errorMessage: t.optional(t.nullable(t.string), null),
-    memberId: t.nullable(t.string),
-    memberEpoch: t.int32,
-    heartbeatIntervalMs: t.int32,
-    assignment: t.nullableStruct({
-      topicPartitions: t.array({ topicId: t.uuid, partitions: t.array(t.int32) }),
-    }),
-  },
+  response: heartbeatResponse,
 });
 
 const acknowledgementBatches = t.array({
@@ -49,11 +48,10 @@ const topics = t.array({
   partitions: t.array({ partitionIndex: t.int32, acknowledgementBatches }),
 });
 
-export const shareFetch = api({
+export const ShareFetch = api({
   key: 78,
   versions: [1, 2],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: {
     groupId: t.nullable(t.string),
     memberId: t.nullable(t.string),
@@ -66,19 +64,16 @@ export const shareFetch = api({
     shareAcquireMode: t.since(2, t.int8, 0),
     isRenewAck: t.since(2, t.bool, false),
     topics,
-    forgottenTopicsData: t.array({ topicId: t.uuid, partitions: t.array(t.int32) }),
+    forgottenTopicsData: topicPartitions,
   },
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
-    errorCode: t.int16,
-    errorMessage: t.optional(t.nullable(t.string), null),
+    ...answered,
     acquisitionLockTimeoutMs: t.int32,
     responses: t.array({
       topicId: t.uuid,
       partitions: t.array({
         partitionIndex: t.int32,
-        errorCode: t.int16,
-        errorMessage: t.optional(t.nullable(t.string), null),
+        ...outcome,
         acknowledgeErrorCode: t.int16,
         acknowledgeErrorMessage: t.optional(t.nullable(t.string), null),
         currentLeader,
@@ -94,11 +89,10 @@ export const shareFetch = api({
   },
 });
 
-export const shareAcknowledge = api({
+export const ShareAcknowledge = api({
   key: 79,
   versions: [1, 2],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: {
     groupId: t.nullable(t.string),
     memberId: t.nullable(t.string),
@@ -107,64 +101,35 @@ export const shareAcknowledge = api({
     topics,
   },
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
-    errorCode: t.int16,
-    errorMessage: t.optional(t.nullable(t.string), null),
+    ...answered,
     acquisitionLockTimeoutMs: t.since(2, t.int32, 0),
     responses: t.array({
       topicId: t.uuid,
-      partitions: t.array({
-        partitionIndex: t.int32,
-        errorCode: t.int16,
-        errorMessage: t.optional(t.nullable(t.string), null),
-        currentLeader,
-      }),
+      partitions: t.array({ partitionIndex: t.int32, ...outcome, currentLeader }),
     }),
     nodeEndpoints,
   },
 });
 
-export const shareGroupDescribe = api({
+export const ShareGroupDescribe = api({
   key: 77,
   versions: [1, 1],
   flexibleFrom: 0,
-  earlier: fromLevel2,
-  request: { groupIds: t.array(t.string), includeAuthorizedOperations: t.bool },
-  response: {
-    throttleTimeMs: t.optional(t.int32, 0),
-    groups: t.array({
-      errorCode: t.int16,
-      errorMessage: t.optional(t.nullable(t.string), null),
-      groupId: t.string,
-      groupState: t.string,
-      groupEpoch: t.int32,
-      assignmentEpoch: t.int32,
-      assignorName: t.string,
-      members: t.array({
-        memberId: t.string,
-        rackId: t.optional(t.nullable(t.string), null),
-        memberEpoch: t.int32,
-        clientId: t.string,
-        clientHost: t.string,
-        subscribedTopicNames: t.array(t.string),
-        assignment: t.struct({
-          topicPartitions: t.array({
-            topicId: t.uuid,
-            topicName: t.string,
-            partitions: t.array(t.int32),
-          }),
-        }),
-      }),
-      authorizedOperations: t.optional(t.int32, -2_147_483_648),
-    }),
-  },
+  ...groupDescription({
+    memberId: t.string,
+    rackId: t.optional(t.nullable(t.string), null),
+    memberEpoch: t.int32,
+    clientId: t.string,
+    clientHost: t.string,
+    subscribedTopicNames: t.array(t.string),
+    assignment: describedAssignment,
+  }),
 });
 
-export const describeShareGroupOffsets = api({
+export const DescribeShareGroupOffsets = api({
   key: 90,
   versions: [0, 1],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: {
     groups: t.array({
       groupId: t.string,
@@ -172,7 +137,7 @@ export const describeShareGroupOffsets = api({
     }),
   },
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
+    throttleTimeMs,
     groups: t.array({
       groupId: t.string,
       topics: t.array({
@@ -183,21 +148,18 @@ export const describeShareGroupOffsets = api({
           startOffset: t.int64,
           leaderEpoch: t.int32,
           lag: t.since(1, t.int64, -1),
-          errorCode: t.int16,
-          errorMessage: t.optional(t.nullable(t.string), null),
+          ...outcome,
         }),
       }),
-      errorCode: t.int16,
-      errorMessage: t.optional(t.nullable(t.string), null),
+      ...outcome,
     }),
   },
 });
 
-export const alterShareGroupOffsets = api({
+export const AlterShareGroupOffsets = api({
   key: 91,
   versions: [0, 0],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: {
     groupId: t.string,
     topics: t.array({
@@ -206,36 +168,18 @@ export const alterShareGroupOffsets = api({
     }),
   },
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
-    errorCode: t.int16,
-    errorMessage: t.optional(t.nullable(t.string), null),
-    responses: t.array({
-      topicName: t.string,
-      topicId: t.uuid,
-      partitions: t.array({
-        partitionIndex: t.int32,
-        errorCode: t.int16,
-        errorMessage: t.optional(t.nullable(t.string), null),
-      }),
-    }),
+    ...answered,
+    responses: t.array({ topicName: t.string, topicId: t.uuid, partitions: partitionOutcomes }),
   },
 });
 
-export const deleteShareGroupOffsets = api({
+export const DeleteShareGroupOffsets = api({
   key: 92,
   versions: [0, 0],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: { groupId: t.string, topics: t.array({ topicName: t.string }) },
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
-    errorCode: t.int16,
-    errorMessage: t.optional(t.nullable(t.string), null),
-    responses: t.array({
-      topicName: t.string,
-      topicId: t.uuid,
-      errorCode: t.int16,
-      errorMessage: t.optional(t.nullable(t.string), null),
-    }),
+    ...answered,
+    responses: t.array({ topicName: t.string, topicId: t.uuid, ...outcome }),
   },
 });

@@ -1,7 +1,8 @@
 /** PURE. Apis that create, change and delete topics and their settings. */
 
-import { api, atLevel1, fromLevel2 } from "../api.ts";
+import { api } from "../api.ts";
 import * as t from "../schema.ts";
+import { outcome, throttleTimeMs, UNKNOWN_OPERATIONS } from "./shared.ts";
 
 /** `topic`: fields beside its name. `validates`: version from which changes may be checked only. */
 const changeRequest = <F extends t.Fields>(topic: F, validates: number) => ({
@@ -10,13 +11,11 @@ const changeRequest = <F extends t.Fields>(topic: F, validates: number) => ({
   validateOnly: t.since(validates, t.bool, false),
 });
 
-const errorMessage = t.optional(t.nullable(t.string), null);
-
-export const createTopics = api({
+export const CreateTopics = api({
   key: 19,
   versions: [0, 7],
   flexibleFrom: 5,
-  earlier: atLevel1(0, 4),
+  atLevel1: [0, 4],
   request: changeRequest({
     numPartitions: t.int32,
     replicationFactor: t.int16,
@@ -47,11 +46,11 @@ export const createTopics = api({
   },
 });
 
-export const deleteTopics = api({
+export const DeleteTopics = api({
   key: 20,
   versions: [0, 6],
   flexibleFrom: 4,
-  earlier: atLevel1(0, 3),
+  atLevel1: [0, 3],
   request: {
     topics: t.since(6, t.array({ name: t.nullable(t.string), topicId: t.uuid }), []),
     topicNames: t.within(0, 5, t.array(t.string), []),
@@ -68,30 +67,29 @@ export const deleteTopics = api({
   },
 });
 
-export const createPartitions = api({
+export const CreatePartitions = api({
   key: 37,
   versions: [0, 3],
   flexibleFrom: 2,
-  earlier: atLevel1(0, 1),
+  atLevel1: [0, 1],
   request: changeRequest({
     /** Partitions that the topic is to have in all. */
     count: t.int32,
     assignments: t.nullable(t.array({ brokerIds: t.array(t.int32) })),
   }, 0),
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
-    results: t.array({ name: t.string, errorCode: t.int16, errorMessage }),
+    throttleTimeMs,
+    results: t.array({ name: t.string, ...outcome }),
   },
 });
 
 const cursor = t.nullableStruct({ topicName: t.string, partitionIndex: t.int32 });
 const nodes = t.array(t.int32);
 
-export const describeTopicPartitions = api({
+export const DescribeTopicPartitions = api({
   key: 75,
   versions: [0, 0],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: {
     /** Empty: all. */
     topics: t.array({ name: t.string }),
@@ -99,7 +97,7 @@ export const describeTopicPartitions = api({
     cursor,
   },
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
+    throttleTimeMs,
     topics: t.array({
       errorCode: t.int16,
       name: t.nullable(t.string),
@@ -116,16 +114,16 @@ export const describeTopicPartitions = api({
         lastKnownElr: t.nullable(nodes),
         offlineReplicas: t.optional(nodes, []),
       }),
-      topicAuthorizedOperations: t.optional(t.int32, -(2 ** 31)),
+      topicAuthorizedOperations: t.optional(t.int32, UNKNOWN_OPERATIONS),
     }),
     nextCursor: cursor,
   },
 });
 
-export const describeConfigs = api({
+export const DescribeConfigs = api({
   key: 32,
   versions: [0, 4],
-  earlier: atLevel1(0, 2),
+  atLevel1: [0, 2],
   flexibleFrom: 4,
   request: {
     resources: t.array({
@@ -137,7 +135,7 @@ export const describeConfigs = api({
     includeDocumentation: t.since(3, t.bool, false),
   },
   response: {
-    throttleTimeMs: t.optional(t.int32, 0),
+    throttleTimeMs,
     results: t.array({
       errorCode: t.int16,
       errorMessage: t.nullable(t.string),
@@ -173,7 +171,7 @@ const alterRequest = <F extends t.Fields>(change: F) => ({
 });
 
 const alterResponse = {
-  throttleTimeMs: t.optional(t.int32, 0),
+  throttleTimeMs,
   responses: t.array({
     errorCode: t.int16,
     errorMessage: t.nullable(t.string),
@@ -182,20 +180,20 @@ const alterResponse = {
   }),
 };
 
-export const alterConfigs = api({
+export const AlterConfigs = api({
   key: 33,
   versions: [0, 2],
   flexibleFrom: 2,
-  earlier: atLevel1(0, 1),
+  atLevel1: [0, 1],
   request: alterRequest({ name: t.string, value: t.nullable(t.string) }),
   response: alterResponse,
 });
 
-export const incrementalAlterConfigs = api({
+export const IncrementalAlterConfigs = api({
   key: 44,
   versions: [0, 1],
   flexibleFrom: 1,
-  earlier: atLevel1(0, 0),
+  atLevel1: [0, 0],
   request: alterRequest({ name: t.string, configOperation: t.int8, value: t.nullable(t.string) }),
   response: alterResponse,
 });

@@ -3,17 +3,16 @@
  * where no feature `transaction.version` is announced.
  */
 
-import { api, fromLevel2 } from "../api.ts";
+import { api } from "../api.ts";
 import * as t from "../schema.ts";
+import { throttleTimeMs, topicErrors } from "./shared.ts";
 
-const throttleTimeMs = t.optional(t.int32, 0);
 const producer = { producerId: t.int64, producerEpoch: t.int16 } as const;
 
-export const addPartitionsToTxn = api({
+export const AddPartitionsToTxn = api({
   key: 24,
   versions: [0, 3],
   flexibleFrom: 3,
-  earlier: fromLevel2,
   request: {
     v3AndBelowTransactionalId: t.string,
     v3AndBelowProducerId: t.int64,
@@ -29,29 +28,26 @@ export const addPartitionsToTxn = api({
   },
 });
 
-export const addOffsetsToTxn = api({
+export const AddOffsetsToTxn = api({
   key: 25,
   versions: [0, 4],
   flexibleFrom: 3,
-  earlier: fromLevel2,
   request: { transactionalId: t.string, ...producer, groupId: t.string },
   response: { throttleTimeMs, errorCode: t.int16 },
 });
 
-export const endTxn = api({
+export const EndTxn = api({
   key: 26,
   versions: [0, 4],
   flexibleFrom: 3,
-  earlier: fromLevel2,
   request: { transactionalId: t.string, ...producer, committed: t.bool },
   response: { throttleTimeMs, errorCode: t.int16 },
 });
 
-export const txnOffsetCommit = api({
+export const TxnOffsetCommit = api({
   key: 28,
   versions: [0, 4],
   flexibleFrom: 3,
-  earlier: fromLevel2,
   request: {
     transactionalId: t.string,
     groupId: t.string,
@@ -69,20 +65,13 @@ export const txnOffsetCommit = api({
       }),
     }),
   },
-  response: {
-    throttleTimeMs,
-    topics: t.array({
-      name: t.string,
-      partitions: t.array({ partitionIndex: t.int32, errorCode: t.int16 }),
-    }),
-  },
+  response: { throttleTimeMs, topics: topicErrors },
 });
 
-export const describeTransactions = api({
+export const DescribeTransactions = api({
   key: 65,
   versions: [0, 0],
   flexibleFrom: 0,
-  earlier: fromLevel2,
   request: { transactionalIds: t.array(t.string) },
   response: {
     throttleTimeMs,

@@ -114,7 +114,7 @@ export class RemoteCluster {
     if (address === undefined) {
       throw new TrilogError("unavailable", `Cannot write to ${topic}/${partition}: no leader`);
     }
-    return await this.askAt(address, name, version, request);
+    return await (await this.connect(address)).ask(name, version, request, this.attemptMs);
   }
 
   /** Asks any broker that answers. */
@@ -127,7 +127,7 @@ export class RemoteCluster {
     let failure: TrilogError | null = null;
     for (const address of addresses) {
       try {
-        return await this.askAt(address, name, version, request);
+        return await (await this.connect(address)).ask(name, version, request, this.attemptMs);
       } catch (thrown) {
         failure = toTrilogError(thrown);
       }
@@ -153,16 +153,6 @@ export class RemoteCluster {
       const reason = errorMessage ?? `error ${errorCode}`;
       throw new TrilogError("invalid_argument", `Cannot create topic ${name}: ${reason}`);
     }
-  }
-
-  private async askAt<Name extends ApiName>(
-    address: string,
-    name: Name,
-    version: number,
-    request: Asked<Name>,
-  ): Promise<KafkaResponseRead<Name>> {
-    const connection = await this.connect(address);
-    return await connection.ask(name, version, request, this.attemptMs);
   }
 
   private async connect(address: string): Promise<RemoteConnection> {
