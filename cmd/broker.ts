@@ -3,7 +3,7 @@
 import { defineCommand } from "../lib/tools/cli/command.ts";
 import { nodeFlags } from "../lib/tools/cli/common_flags.ts";
 import { runBroker } from "../lib/tools/launch/broker.ts";
-import { brokerFlags, httpAddressFlags } from "../lib/tools/launch/server_flags.ts";
+import { brokerFlags, httpAddressFlags, rackFlag } from "../lib/tools/launch/server_flags.ts";
 
 export const command = defineCommand({
   name: "broker",
@@ -26,7 +26,7 @@ export const command = defineCommand({
     },
     managers: { type: "addresses", required: true, help: "some managers of the cluster" },
     data: { type: "path", required: true, help: "directory of this broker's own data" },
-    rack: { type: "string", help: "failure domain: replicas are spread over several" },
+    rack: rackFlag,
     server: {
       type: "name",
       help: "another broker or server of this machine: no partition has a copy on both",

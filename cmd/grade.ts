@@ -1,7 +1,7 @@
 /** `trilog grade`: the scenarios of the course, on the submissions of its students. */
 
 import { defineCommand } from "../lib/tools/cli/command.ts";
-import { gradeFolder } from "../lib/tools/grade/grade_folder.ts";
+import { gradeFolder } from "../lib/tools/grade/grading.ts";
 
 export const command = defineCommand({
   name: "grade",

@@ -2,8 +2,13 @@
 
 import { defineCommand } from "../lib/tools/cli/command.ts";
 import { nodeFlags } from "../lib/tools/cli/common_flags.ts";
-import { rackFlag, runServer } from "../lib/tools/launch/server.ts";
-import { brokerFlags, httpAddressFlags, managerFlags } from "../lib/tools/launch/server_flags.ts";
+import { runServer } from "../lib/tools/launch/server.ts";
+import {
+  brokerFlags,
+  httpAddressFlags,
+  managerFlags,
+  rackFlag,
+} from "../lib/tools/launch/server_flags.ts";
 
 export const command = defineCommand({
   name: "server",

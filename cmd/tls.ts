@@ -1,7 +1,7 @@
 /** `trilog tls`: certificates for a small cluster, without an authority of one's own. */
 
 import { defineCommand } from "../lib/tools/cli/command.ts";
-import { initTls } from "../lib/tools/credentials/tls_init.ts";
+import { initTls } from "../lib/tools/credentials/authority.ts";
 
 const examples = [
   "trilog tls init ./tls 10.0.0.1 10.0.0.2 10.0.0.3",

@@ -2,7 +2,7 @@
 
 import { defineCommand } from "../lib/tools/cli/command.ts";
 import { securityFlags } from "../lib/tools/cli/common_flags.ts";
-import { printClientToken, printNewToken } from "../lib/tools/credentials/tokens.ts";
+import { printClientToken, printNewToken } from "../lib/tools/credentials/secrets.ts";
 
 const create = defineCommand({
   name: "create",

@@ -1,6 +1,6 @@
 /** `trilog whoami`: what this client has proved to be, and what it may do. */
 
-import { whoami } from "../lib/tools/admin/whoami.ts";
+import { whoami } from "../lib/tools/admin/users.ts";
 import { managersCommand } from "../lib/tools/operations/managers_client.ts";
 
 export const command = managersCommand({

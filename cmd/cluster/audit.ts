@@ -1,6 +1,6 @@
 /** `trilog cluster audit`: administrative acts with their callers and outcomes. */
 
-import { showAudit } from "../../lib/tools/admin/audit.ts";
+import { showAudit } from "../../lib/tools/admin/users.ts";
 import { managersCommand } from "../../lib/tools/operations/managers_client.ts";
 
 export const audit = managersCommand({

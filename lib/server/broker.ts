@@ -3,8 +3,7 @@
 import { raftViewMethod, serveRaftView } from "../consensus/node/raft_view.ts";
 import { openingOf } from "../consensus/multiraft/process.ts";
 import { replayAhead } from "../consensus/storage/identity.ts";
-import { Broker } from "../queue/broker/broker.ts";
-import type { BrokerOptions } from "../queue/broker/broker_options.ts";
+import { Broker, type BrokerOptions } from "../queue/broker/broker.ts";
 import { requireKnownState } from "../queue/broker/replica_start.ts";
 import { KafkaGateway } from "../queue/kafka/gateway.ts";
 import type { KafkaHost } from "../queue/kafka/host.ts";
@@ -33,7 +32,7 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
       managers: broker.managers,
       // What is stored here proves a level, also while no manager answers.
       level: () => Math.max(broker.level, directory.level),
-      levelHeard: broker.levelHeard.promise,
+      levelHeard: broker.registering ?? Promise.resolve(),
       freeBytes: () => options.disk.freeBytes(),
       managersLog: () => {
         const request = { group: MANAGERS_GROUP, after: 0 };

@@ -4,8 +4,8 @@
  */
 
 import { systemClock } from "../base/system_clock.ts";
-import { HttpDoor } from "../queue/http/door.ts";
 import { HttpServer } from "../queue/http/system_server.ts";
+import { HttpDoor } from "../queue/http/system_stream.ts";
 import { ClusterApi, type ClusterApiOptions } from "./cluster_api.ts";
 import { HttpService, type ServedCertificate, stopHttp } from "./http_service.ts";
 

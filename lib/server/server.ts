@@ -16,8 +16,7 @@ import { raftViewMethod } from "../consensus/node/raft_view.ts";
 import type { Disk } from "../consensus/storage/disk.ts";
 import { readIdentity } from "../consensus/storage/identity.ts";
 import { Access } from "../queue/access/access.ts";
-import type { Broker } from "../queue/broker/broker.ts";
-import type { BrokerOptions } from "../queue/broker/broker_options.ts";
+import type { Broker, BrokerOptions } from "../queue/broker/broker.ts";
 import type { MetadataMachine } from "../queue/metadata/machine.ts";
 import { metricsMethod } from "../queue/protocol/mod.ts";
 import { type KafkaSettings, startBroker } from "./broker.ts";
@@ -84,7 +83,7 @@ export function startServer(options: ServerOptions): StartedServer {
   }
   serveBoth(process.rpc, broker.process.rpc);
   const { ready } = manager;
-  const isRegistered = () => broker.isRegistered;
+  const isRegistered = () => broker.registering === null;
   const http = options.openHttp({ process, access, managers, ready, isRegistered });
   const advice = adviseToJoin(node, options);
   if (options.maxLevel === 1) options.logger.warn("with --max-level 1 topics need three servers");

@@ -43,14 +43,13 @@ import {
 import { serve } from "../protocol/calls.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { NodeInfo, ReplicaId } from "../../consensus/raft/types.ts";
-import { ServerProcess } from "../../consensus/multiraft/process.ts";
+import { type ProcessOptions, ServerProcess } from "../../consensus/multiraft/process.ts";
 import { processFamilies } from "../../consensus/multiraft/process_metrics.ts";
 import { Access, type Principal } from "../access/access.ts";
 import type { Right } from "../protocol/users.ts";
 import { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
 import { JournaledDisk } from "../../consensus/storage/journaled_disk.ts";
 import { BrokerMetrics, directoryFamily } from "./broker_metrics.ts";
-import type { BrokerOptions } from "./broker_options.ts";
 import { consumerPosition, deleteConsumer, dequeue } from "./consuming.ts";
 import { fetchFor } from "./earlier_clients.ts";
 import { Fetching } from "./fetching.ts";
@@ -101,10 +100,8 @@ export class Broker {
   private readonly clock: Clock;
   /** The cluster's, as far as the managers have said. */
   level = FIRST_LEVEL;
-  /** Resolved when they have first said it. */
-  readonly levelHeard = deferred<void>();
-  /** A heartbeat was answered: this broker is registered, and knows its partitions. */
-  isRegistered = false;
+  /** Resolved by the first answer to a heartbeat, which names the level; null from then on. */
+  private registration: PromiseWithResolvers<void> | null = deferred();
   private readonly timers: Timer[] = [];
   private readonly rounds = new UpkeepRounds();
   private stopping = false;
@@ -208,8 +205,8 @@ export class Broker {
       onAssignments: (assignments) => this.take(assignments),
       onLevel: (level) => {
         this.level = Math.max(this.level, level);
-        this.levelHeard.resolve();
-        this.isRegistered = true;
+        this.registration?.resolve();
+        this.registration = null;
       },
       onRefused: (error) => this.fatal(error),
     });
@@ -230,6 +227,11 @@ export class Broker {
       throw thrown;
     }
     return broker;
+  }
+
+  /** Resolves when this broker is registered and knows level and partitions; null: it does. */
+  get registering(): Promise<void> | null {
+    return this.registration?.promise ?? null;
   }
 
   /** The managers, as this broker finds them. */
@@ -516,4 +518,26 @@ export class Broker {
     this.process.host.stop();
     this.options.onFatal(toTrilogError(thrown));
   }
+}
+
+/** What a broker is made with. */
+export interface BrokerOptions extends Omit<ProcessOptions, "addressesOf" | "onMembership"> {
+  /** Addresses of some managers. */
+  readonly managers: readonly string[];
+  /** Where another part of the process keeps the users; by default the broker asks for them. */
+  readonly access?: Access;
+  /** Where it has its data, for people. */
+  readonly logDirectory?: string;
+  /** Failure domain; empty for none. */
+  readonly rack: string;
+  /** Name of the server that it is a part of; by default it is one by itself. */
+  readonly server?: string;
+  /** A segment of a partition's log is closed at this size. */
+  readonly segmentBytes: number;
+  /** Largest size of the journal; 0: every log syncs its own file. Default `limits.journalBytes`. */
+  readonly journalBytes?: number;
+  /** How often retention is looked after; default five seconds. */
+  readonly retentionEveryMs?: number;
+  /** How often offsets of deleted groups are looked for; default ten seconds. */
+  readonly offsetCleaningEveryMs?: number;
 }

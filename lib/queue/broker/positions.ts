@@ -1,7 +1,7 @@
 /**
- * Positions of consumer groups and of the consumers of the HTTP API, as the leader of a partition keeps
- * them: in the homes of groups. Up to the level that has these they are entries of the partition's own
- * log. Clients of earlier releases ask the partition for ever, so it passes on what they want.
+ * Positions of consumer groups and of the consumers of the HTTP API, as a partition's leader serves
+ * them. From level 2 on the homes of groups store them; below it the partition's own log does. Clients
+ * of earlier releases always ask the partition, which forwards their requests.
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -43,9 +43,9 @@ export type PositionHandler<M> = (
   positions: Positions,
 ) => Promise<AnswerOf<M>>;
 
-/** What groups and consumers have in one partition, wherever it is kept. */
+/** The positions in one partition, whether the partition or a home stores them. */
 export interface KeptTables {
-  /** With the generations that claimed last. */
+  /** Each with the generation of its last claim. */
   readonly groups: Iterable<readonly [group: string, generation: number]>;
   readonly consumers: Iterable<number>;
   change(commands: readonly PositionCommand[]): Promise<unknown>;
@@ -62,7 +62,7 @@ type Position = AnswerOf<typeof positionMethod>;
 const REQUEST_MS = 2_500;
 
 export class Positions {
-  /** Whether all homes have answered: making them takes a moment, and nobody is to wait for that. */
+  /** Whether all homes have answered. Their creation takes time, and no request may wait for it. */
   private ready = false;
   private preparing: Promise<void> | null = null;
 
@@ -73,14 +73,14 @@ export class Positions {
   ) {}
 
   /**
-   * What partitions here may rise to. They keep positions themselves until the homes are there: so
-   * these go on all the time.
+   * The highest level for the partitions here. They store positions themselves until the homes are
+   * ready, so positions stay available.
    */
   get partitionLevel(): number {
     return this.ready ? this.level() : Math.min(this.level(), HOMES_SINCE - 1);
   }
 
-  /** Has the homes made where the cluster may have them; resolves when all of them answer. */
+  /** Creates the homes where the cluster's level allows it; resolves when all of them answer. */
   async prepare(): Promise<void> {
     if (this.ready || this.homes === null || this.level() < HOMES_SINCE) return;
     this.preparing ??= this.lookForHomes().finally(() => this.preparing = null);
@@ -113,11 +113,11 @@ export class Positions {
   /** Resolves with the machine's answer; rejects like `Replica.propose`. */
   async change(partition: ServedPartition, command: PositionCommand): Promise<Packable> {
     if (!areMoved(partition)) {
-      // What fails is tried again at the next look.
+      // A failure is retried later.
       this.prepare().catch(() => {});
       const own = command.kind === "keep_offset" ? { ...command, leaderEpoch: null } : command;
       const { answer } = await partition.replica.propose(encodeCommand(own));
-      // Null: the level has risen before it.
+      // Null: the level rose before the command was applied.
       if (answer !== null) return answer;
     }
     const home = homeOfOwner("group" in command ? command.group : command.consumer);
@@ -131,7 +131,7 @@ export class Positions {
     return answers[0];
   }
 
-  /** What is left out at a consumer's last message, or behind it, counts as missing. */
+  /** Gaps at or after a consumer's last message count as missing offsets. */
   private async offsetsFor(partition: ServedPartition, consumer: number): Promise<StatedOffsets> {
     if (isWhole(partition)) return await committedOffsets(partition);
     const { next } = await this.lookUpAtHome(partition, consumer);
@@ -161,7 +161,7 @@ export class Positions {
    * Rejects where a home does not answer.
    */
   async finishedIn(partition: ServedPartition): Promise<number | null> {
-    // Where the homes are there, their question raises the level of a partition that nobody writes to.
+    // Once the homes are ready, their request raises the level of an idle partition.
     if (!areMoved(partition) && !this.ready) return null;
     const request = { place: placeOf(partition) };
     const answers = await Promise.all(
@@ -180,7 +180,7 @@ export class Positions {
     return { size: readableFrom(partition, next ?? partition.machine.startOffset), turn };
   }
 
-  /** All positions in partitions, by their group ids; what cannot be had just now is left out. */
+  /** All positions in partitions, by their group ids; unavailable ones are left out. */
   async shown(partitions: readonly ServedPartition[]): Promise<Map<string, ShownPositions>> {
     const shown = new Map<string, ShownPositions>();
     const moved: string[] = [];
@@ -220,8 +220,8 @@ export class Positions {
   }
 
   /**
-   * Has all homes take over what the partition has kept itself, and forgets it here. They do so by
-   * themselves when they are first asked about it; this is for what nobody asks for.
+   * Moves the positions that the partition stores to the homes, and deletes them here. A home fetches
+   * them at its first request for the partition; this covers positions that no client requests.
    */
   async handOver(partition: ServedPartition): Promise<void> {
     const { replica, machine: { positionsLeft } } = partition;
@@ -258,12 +258,12 @@ function named(owner: Owner) {
     : { group: null, consumer: owner };
 }
 
-/** Whether homes keep the positions of a partition: from then on it changes none. */
+/** Whether homes store the positions of a partition. The partition then changes none. */
 function areMoved({ replica }: ServedPartition): boolean {
   return replica.level >= HOMES_SINCE;
 }
 
-/** What a home takes over of this partition: it keeps no more from then on. */
+/** The positions that a home takes over. The partition accepts no new ones afterwards. */
 export const keptPositions: PartitionHandler<typeof keptPositionsMethod> = async (
   partition,
   { home },
@@ -284,7 +284,7 @@ export const keptPositions: PartitionHandler<typeof keptPositionsMethod> = async
   };
 };
 
-/** How many messages can be read from `offset` on; those that are left out between others count. */
+/** How many messages can be read from `offset` on; gaps between messages count too. */
 function readableFrom(partition: ServedPartition, offset: number): number {
   const { machine, startOffset } = partition;
   const from = Math.max(offset, startOffset);
@@ -301,13 +301,13 @@ function placeOf({ topic, partition, groupId }: ServedPartition): Place {
   return { topic, partition, groupId };
 }
 
-/** The same for readers, who come to an open transaction and no further. */
+/** The same for readers, which stop at the first open transaction. */
 async function committedOffsets(partition: ServedPartition): Promise<StatedOffsets> {
   const stated = await statedOffsets(partition);
   return { ...stated, endOffset: partition.machine.stableOffset };
 }
 
-/** As they are when all is there that was acknowledged before. */
+/** The partition's offsets after a read barrier. */
 async function statedOffsets({ machine, replica }: ServedPartition): Promise<StatedOffsets> {
   await replica.readBarrier();
   const { startOffset, endOffset } = machine;

@@ -6,6 +6,12 @@
 import { Duplex } from "node:stream";
 import { parseAddress } from "../../consensus/net/address.ts";
 import type { Socket } from "../../consensus/net/socket.ts";
+import {
+  isWord,
+  type OtherConnection,
+  type OtherProtocol,
+} from "../../consensus/net/other_protocols.ts";
+import type { HttpServer } from "./system_server.ts";
 
 const CHUNK_BYTES = 16 * 1024;
 
@@ -51,5 +57,23 @@ export class AcceptedStream extends Duplex {
     for (let rest = bytes; rest.length > 0;) {
       rest = rest.subarray(await this.accepted.write(rest));
     }
+  }
+}
+
+/** HTTP on a port that other protocols share: each connection that begins with a word is its own. */
+export class HttpDoor implements OtherProtocol {
+  /** `server`: one that does not listen. */
+  constructor(private readonly server: HttpServer) {}
+
+  accepts(firstBytes: Uint8Array): boolean {
+    return isWord(firstBytes);
+  }
+
+  async serve(connection: OtherConnection): Promise<void> {
+    // Each request proves by itself who sends it, and must arrive in time.
+    connection.admit({ kind: "anonymous" });
+    const stream = new AcceptedStream(connection.socket, connection.firstBytes);
+    connection.judgeIdle(() => this.server.isIdle(stream));
+    await this.server.take(stream);
   }
 }

@@ -11,8 +11,8 @@ import { toTrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { every, type Repeated, whileNeeded } from "../../base/periodic.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
+import type { JoinedKafkaMember, KafkaGroup } from "../metadata/group_records.ts";
 import { type GroupCommand, shareOf } from "../metadata/group_state.ts";
-import type { JoinedKafkaMember, KafkaGroup } from "../metadata/kafka_group_records.ts";
 import {
   assignKafkaGroup,
   formKafkaGroup,

@@ -4,7 +4,7 @@
  */
 
 import { equalBytes } from "../../base/bytes.ts";
-import type { JoinedKafkaMember, KafkaGroup } from "../metadata/kafka_group_records.ts";
+import type { JoinedKafkaMember, KafkaGroup } from "../metadata/group_records.ts";
 import { MEMBER_BYTES } from "./group_memory.ts";
 
 /** The first members of a group are gathered until none has come for so long... */

@@ -10,8 +10,9 @@
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { serverFields } from "../protocol/method.ts";
-import { change, decidedChange } from "./command.ts";
-import type { Broker, MetadataState, Partition } from "./state.ts";
+import { nodeNumbers } from "../protocol/mod.ts";
+import { change, command, decidedChange } from "./command.ts";
+import { type Broker, type MetadataState, type Partition, sortedValues } from "./state.ts";
 
 /** The cluster's name; throws `unavailable` before it has one. */
 export function foundedCluster(
@@ -162,5 +163,22 @@ export const declare = decidedChange({
     };
     set(fields.dead, false);
     set(fields.alive, true);
+  },
+});
+
+/**
+ * Gives a number to each registered broker that has none, for protocols that identify servers by one.
+ * A name keeps its number for good, also if its broker was removed and returns.
+ */
+export const numberNodes = command({
+  name: "nodes.number",
+  fields: t.record({}),
+  answer: nodeNumbers,
+  apply(state) {
+    for (const { id } of state.sortedBrokers()) {
+      if (state.nodeNumbers.has(id)) continue;
+      state.nodeNumbers.set(id, { id, number: state.nextNumber("node") });
+    }
+    return { nodes: sortedValues(state.nodeNumbers) };
   },
 });

@@ -32,7 +32,6 @@ const refusals = t.record({
   /** In the order of the members; null for one that is in the group. */
   refusals: t.list(t.nullable(refusal)),
 });
-export type Refusals = t.Decoded<typeof refusals>;
 
 export const joinMembers = command({
   name: "groups.join_members",

@@ -4,8 +4,7 @@
  */
 
 import type { Command } from "./command.ts";
-import type { ConsumerGroup } from "./group_records.ts";
-import type { KafkaGroup } from "./kafka_group_records.ts";
+import type { ConsumerGroup, KafkaGroup } from "./group_records.ts";
 
 /** A topic as far as groups need it. */
 export interface GroupTopic {

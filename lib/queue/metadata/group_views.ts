@@ -8,9 +8,8 @@ import type {
   GroupSummary,
   OwnedDescription,
 } from "../protocol/mod.ts";
-import type { ConsumerGroup, GroupPartition } from "./group_records.ts";
+import type { ConsumerGroup, GroupPartition, KafkaGroup } from "./group_records.ts";
 import { assignedPartitions, subscribedTopics } from "../protocol/kafka_assignment.ts";
-import type { KafkaGroup } from "./kafka_group_records.ts";
 import type { GroupsView } from "./group_state.ts";
 import { sortedValues } from "./state.ts";
 

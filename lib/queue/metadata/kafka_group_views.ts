@@ -2,9 +2,8 @@
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { KafkaGroupView } from "../protocol/mod.ts";
-import type { ConsumerGroup } from "./group_records.ts";
+import type { ConsumerGroup, KafkaGroup } from "./group_records.ts";
 import type { GroupsView } from "./group_state.ts";
-import type { KafkaGroup } from "./kafka_group_records.ts";
 import { sortedValues } from "./state.ts";
 
 /** Type of groups in which trilog's own clients consume: no Kafka client understands what they send. */

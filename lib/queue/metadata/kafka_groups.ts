@@ -37,10 +37,10 @@
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { decision } from "./command.ts";
+import { type JoinedKafkaMember, joinedKafkaMember } from "./group_records.ts";
 import type { GroupsState } from "./group_state.ts";
 import { change, newGroup } from "./groups.ts";
 import { assignedPartitions } from "../protocol/kafka_assignment.ts";
-import { type JoinedKafkaMember, joinedKafkaMember } from "./kafka_group_records.ts";
 
 const done = t.record({ done: t.flag });
 const notDone = { done: false };

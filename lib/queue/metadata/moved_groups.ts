@@ -7,8 +7,12 @@ import * as t from "../../base/codec.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
 import { HOMES_SINCE } from "../protocol/work.ts";
 import { command } from "./command.ts";
-import { type ConsumerGroup, groupCodec } from "./group_records.ts";
-import { type KafkaGroup, kafkaGroupCodec } from "./kafka_group_records.ts";
+import {
+  type ConsumerGroup,
+  groupCodec,
+  type KafkaGroup,
+  kafkaGroupCodec,
+} from "./group_records.ts";
 
 /** Homes have taken these groups over. */
 export const forgetGroups = command({

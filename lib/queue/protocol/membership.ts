@@ -1,4 +1,4 @@
-/** PURE. Methods of managers for brokers: registration and heartbeats. */
+/** PURE. Methods of managers for brokers: registration, heartbeats and numbers. */
 
 import * as t from "../../base/codec.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
@@ -163,3 +163,17 @@ export const heartbeatBrokerMethod = method(
 );
 export type HeartbeatBrokerRequest = RequestOf<typeof heartbeatBrokerMethod>;
 export type HeartbeatBrokerAnswer = AnswerOf<typeof heartbeatBrokerMethod>;
+
+export const nodeNumber = t.record({
+  /** Name of the broker. */
+  id: t.name,
+  /** From 1; never given to another name. */
+  number: t.whole,
+});
+export type NodeNumber = t.Decoded<typeof nodeNumber>;
+
+/** All brokers that are or were registered, by name. */
+export const nodeNumbers = t.record({ nodes: t.list(nodeNumber) });
+
+/** For protocols that identify servers by a number. Brokers without one get one. */
+export const nodeNumbersMethod = method("manager.node_numbers", t.record({}), nodeNumbers);

@@ -17,7 +17,6 @@ export * from "./membership.ts";
 export * from "./metadata.ts";
 export * from "./method.ts";
 export * from "./metrics.ts";
-export * from "./node_numbers.ts";
 export * from "./partitions.ts";
 export * from "./positions.ts";
 export * from "./registrations.ts";

@@ -18,38 +18,26 @@ import { type Ask, newRequestId } from "../operations/managers_client.ts";
 const CHANGE_MS = 2_000;
 const WAY_MS = 1_000;
 
-export async function admitManager(
-  { args, ...telling }: Invocation<unknown, Words<"manager">>,
-  ask: Ask,
-  _: Caller,
-  managers: Managers,
-): Promise<void> {
-  const changes = new ManagerChanges(ask, managers, telling);
-  const added = parseNew(args.manager);
-  if (await changes.add(added, null)) await changes.report(`${added.name} votes`);
+/** The `run` of a command that changes the managers. */
+function changing<Args>(run: (changes: ManagerChanges, args: Args) => Promise<void>) {
+  return (context: Invocation<unknown, Args>, ask: Ask, _: Caller, managers: Managers) =>
+    run(new ManagerChanges(ask, managers, context), context.args);
 }
 
-export async function exchangeManager(
-  { args, ...telling }: Invocation<unknown, Words<"old" | "manager">>,
-  ask: Ask,
-  _: Caller,
-  managers: Managers,
-): Promise<void> {
-  const changes = new ManagerChanges(ask, managers, telling);
+export const admitManager = changing<Words<"manager">>(async (changes, args) => {
+  const added = parseNew(args.manager);
+  if (await changes.add(added, null)) await changes.report(`${added.name} votes`);
+});
+
+export const exchangeManager = changing<Words<"old" | "manager">>(async (changes, args) => {
   const added = parseNew(args.manager);
   if (args.old === added.name) throw refused(args.old, "the new one needs a name of its own");
   if (!await changes.add(added, args.old)) return;
   if (!await changes.isGone(args.old)) await sleep(systemClock, LEARN_MS);
   if (await changes.remove(args.old)) await changes.report(`${added.name} votes`);
-}
+});
 
-export async function dismissManager(
-  { args, ...telling }: Invocation<unknown, Words<"manager">>,
-  ask: Ask,
-  _: Caller,
-  managers: Managers,
-): Promise<void> {
-  const changes = new ManagerChanges(ask, managers, telling);
+export const dismissManager = changing<Words<"manager">>(async (changes, args) => {
   const names = (await changes.present()).map(({ id }) => id);
   if (!names.includes(args.manager)) {
     const state = `the managers are ${names.join(", ")}`;
@@ -57,7 +45,7 @@ export async function dismissManager(
     throw new TrilogError("invalid_membership", message);
   }
   if (await changes.remove(args.manager)) await changes.report(`${args.manager} is removed`);
-}
+});
 
 /** A change, under the id that all its repeats have. */
 type Wanted = MemberChange & { readonly requestId: string };

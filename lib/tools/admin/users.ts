@@ -1,36 +1,40 @@
-/** The users of a cluster, their passwords and their rights. */
+/** The users of a cluster, their passwords, their rights and their administrative acts. */
 
 import { randomBytes } from "../../base/system_random.ts";
 import { SALT_BYTES, verifiersOf } from "../../consensus/net/scram.ts";
 import {
   addUserMethod,
+  auditMethod,
   type Grant,
   grantMethod,
   listUsersMethod,
   removeUserMethod,
   setPasswordMethod,
+  whoamiMethod,
 } from "../../queue/protocol/mod.ts";
+import { printError, printResult, printResults, type Terminal } from "../cli/terminal.ts";
 import type { Invocation, Words } from "../cli/command.ts";
 import type { QueueFlags } from "../cli/common_flags.ts";
 import type { FlagValues } from "../cli/flags.ts";
 import { tableLines } from "../cli/table.ts";
-import { printError, printResult, printResults } from "../cli/terminal.ts";
 import { type newPasswordFlags, readNewPassword } from "../credentials/new_password.ts";
 import { type Ask, newRequestId, withManagers } from "../operations/managers_client.ts";
 
-const newSalt = () => randomBytes(SALT_BYTES);
+type PasswordFlags = QueueFlags & FlagValues<typeof newPasswordFlags>;
 
-interface AddUserFlags extends QueueFlags, FlagValues<typeof newPasswordFlags> {
+async function newVerifiers(terminal: Terminal, { newPasswordFile }: PasswordFlags) {
+  const password = await readNewPassword(terminal, newPasswordFile);
+  return verifiersOf(password, () => randomBytes(SALT_BYTES));
+}
+
+interface AddUserFlags extends PasswordFlags {
   readonly admin: boolean;
 }
 
 export async function addUser(
   { flags, args: { name: user }, ...output }: Invocation<AddUserFlags, Words<"name">>,
 ): Promise<number> {
-  const verifiers = verifiersOf(
-    await readNewPassword(output.terminal, flags.newPasswordFile),
-    newSalt,
-  );
+  const verifiers = await newVerifiers(output.terminal, flags);
   const grants: Grant[] = flags.admin ? [{ right: "admin", topics: "*" }] : [];
   return await withManagers(flags, async (ask) => {
     await ask(addUserMethod, { requestId: newRequestId(), user, verifiers, grants });
@@ -64,15 +68,10 @@ export async function removeUser(
   await printResult(output, { user }, `removed user ${user}`);
 }
 
-type ChangePasswordFlags = QueueFlags & FlagValues<typeof newPasswordFlags>;
-
 export async function changePassword(
-  { flags, args: { name: user }, ...output }: Invocation<ChangePasswordFlags, Words<"name">>,
+  { flags, args: { name: user }, ...output }: Invocation<PasswordFlags, Words<"name">>,
 ): Promise<number> {
-  const verifiers = verifiersOf(
-    await readNewPassword(output.terminal, flags.newPasswordFile),
-    newSalt,
-  );
+  const verifiers = await newVerifiers(output.terminal, flags);
   return await withManagers(flags, async (ask) => {
     await ask(setPasswordMethod, { requestId: newRequestId(), user, verifiers });
     await printResult(output, { user }, `changed the password of user ${user}`);
@@ -94,6 +93,30 @@ export async function changeRight(
 }
 
 /** Such as `produce logs-*, consume orders`; `-` for none. */
-export function rightsText(grants: readonly Grant[]): string {
+function rightsText(grants: readonly Grant[]): string {
   return grants.map(({ right, topics }) => `${right} ${topics}`).join(", ") || "-";
+}
+
+/** What a client has proved to be, in words. */
+export async function whoami(output: Invocation, ask: Ask): Promise<void> {
+  const answer = await ask(whoamiMethod, { consistency: "linearizable" });
+  const { kind, user, grants, required } = answer;
+  const text = user !== null
+    ? `user ${user}: ${rightsText(grants)}`
+    : kind === "anonymous"
+    ? required ? "not logged in" : "anyone: the cluster has no users, all is open"
+    : `holder of the cluster's secret (${kind}): may do all`;
+  await printResult(output, answer, text);
+}
+
+/** Prints the managers' record of administrative acts. */
+export async function showAudit(
+  { flags, ...output }: Invocation<{ readonly last: number }>,
+  ask: Ask,
+): Promise<void> {
+  const { entries } = await ask(auditMethod, { consistency: "linearizable" });
+  const shown = entries.slice(-flags.last)
+    .map(({ timeMs, ...entry }) => ({ time: new Date(timeMs).toISOString(), ...entry }));
+  const titles = ["TIME", "WHO", "FROM", "ACT", "OUTCOME"];
+  await printResults(output, shown, tableLines(titles, shown.map(Object.values)));
 }

@@ -10,8 +10,8 @@ import type { Invocation } from "../cli/command.ts";
 import type { QueueFlags } from "../cli/common_flags.ts";
 import { exitStatus } from "../cli/program.ts";
 import { withClient } from "../operations/queue_client.ts";
-import { printFigures, rates } from "./figures.ts";
-import { type Load, produceMany } from "./produce.ts";
+import { latencies, printFigures, rates, type Work } from "./figures.ts";
+import { Samples } from "../cli/samples.ts";
 
 const TOPIC_MS = 10_000;
 
@@ -32,24 +32,22 @@ interface Bench {
 }
 
 export function measureProduce(invocation: Invocation<InFlightFlags>): Promise<number> {
-  const { messages, inFlight } = invocation.flags;
-  return underLoad(invocation, {}, async ({ producer, load }) => {
-    await produceMany(producer, { ...load, messages: Math.min(messages, 50_000), inFlight });
-    const figures = await produceMany(producer, { ...load, messages, inFlight });
-    await producer.stop();
-    return { inFlight, ...figures };
-  });
+  return underLoad(invocation, {}, afterWarming(50_000, invocation.flags));
 }
 
 export function measureLatency(invocation: Invocation<LoadFlags>): Promise<number> {
-  const { messages } = invocation.flags;
-  return underLoad(invocation, { lingerMs: 0 }, async ({ producer, load }) => {
-    const inFlight = 1;
-    await produceMany(producer, { ...load, messages: Math.min(messages, 500), inFlight });
+  const work = { ...invocation.flags, inFlight: 1 };
+  return underLoad(invocation, { lingerMs: 0 }, afterWarming(500, work));
+}
+
+/** Measures producing, after up to `warming` messages that do not count. */
+function afterWarming(warming: number, { messages, inFlight }: Work) {
+  return async ({ producer, load }: Bench) => {
+    await produceMany(producer, { ...load, messages: Math.min(messages, warming), inFlight });
     const figures = await produceMany(producer, { ...load, messages, inFlight });
     await producer.stop();
     return { inFlight, ...figures };
-  });
+  };
 }
 
 export function measureConsume(invocation: Invocation<LoadFlags>): Promise<number> {
@@ -110,4 +108,38 @@ function withTopic(
       await client.managers.request(deleteTopicMethod, { requestId, name }, TOPIC_MS);
     }
   }, { signal });
+}
+
+interface Load extends Work {
+  readonly topic: string;
+  readonly partitions: number;
+  /** Bytes of a message. */ readonly size: number;
+}
+
+/** Keeps `inFlight` messages under way until all are acknowledged. */
+export async function produceMany(producer: Producer, load: Load): Promise<Record<string, number>> {
+  const value = new Uint8Array(load.size).fill(97);
+  const samples = new Samples(load.messages);
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  let sent = 0;
+  const sendNext = () => {
+    const sentAtMs = systemClock.monotonicMs();
+    const message = { value, partition: sent % load.partitions };
+    sent += 1;
+    producer.enqueue(load.topic, message, (error) => {
+      if (error !== null) return reject(error);
+      samples.add(systemClock.monotonicMs() - sentAtMs);
+      if (sent < load.messages) sendNext();
+      else if (samples.count === load.messages) resolve();
+    });
+  };
+  const startMs = systemClock.monotonicMs();
+  for (let at = 0; at < Math.min(load.inFlight, load.messages); at += 1) sendNext();
+  await promise;
+  const tookMs = systemClock.monotonicMs() - startMs;
+  return {
+    messages: load.messages,
+    ...rates(load.messages, load.size, tookMs),
+    ...latencies(samples),
+  };
 }

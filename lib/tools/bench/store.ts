@@ -28,40 +28,29 @@ const EMPTYING_TRIES = 5;
 /** Never aborts: what was put there is taken away after Ctrl-C, too. */
 const UNINTERRUPTED = new AbortController().signal;
 
-interface MeasureKvFlags extends FlagValues<typeof securityFlags> {
+interface StoreFlags extends Work, FlagValues<typeof securityFlags> {
   readonly connect: readonly string[];
-  readonly messages: number;
-  readonly inFlight: number;
   readonly record: string | undefined;
-  readonly size: number;
 }
 
 export function measureKv(
-  { flags, json, terminal, signal }: Invocation<MeasureKvFlags>,
+  { flags, json, terminal, signal }: Invocation<StoreFlags & { readonly size: number }>,
 ): Promise<number> {
   return withCaller(flags, async (caller, history) => {
     const backend = new KvRemoteBackend(caller, flags.connect, systemClock);
-    const options = { backend, clock: systemClock, unique: randomIdentity };
+    const options = { backend, clock: systemClock, unique: randomIdentity, timeoutMs: TIMEOUT_MS };
     const prefix = `bench-${randomIdentity()}-`;
     const keys = Array.from({ length: KEYS }, (_, number) => utf8(`${prefix}${number}`));
     const key = (number: number) => keys[number % KEYS];
-    const clientOptions = { ...options, timeoutMs: TIMEOUT_MS };
-    const clients = clientsOf(
-      flags,
-      () =>
-        history === null
-          ? new KvClient(clientOptions)
-          : new RecordedKvClient(clientOptions, history),
-    );
+    const clients = Array.from({ length: flags.inFlight }, () => {
+      return history === null ? new KvClient(options) : new RecordedKvClient(options, history);
+    });
     // In a recorded run every set has a value of its own, so that the checker can distinguish them.
     const constant = new Uint8Array(flags.size).fill(97);
     const valueOf = (number: number) =>
       history === null ? constant : utf8(String(number).padEnd(flags.size, "a"));
     const deleteAll = () =>
-      measured({ ...flags, messages: Math.min(flags.messages, KEYS) }, UNINTERRUPTED, async (
-        number,
-        worker,
-      ) => {
+      measured(firstOf(KEYS, flags), UNINTERRUPTED, async (number, worker) => {
         const request = { op: "delete", key: key(number), requestId: null } as const;
         requireDone(await clients[worker].run(request));
       });
@@ -85,31 +74,22 @@ export function measureKv(
   });
 }
 
-interface MeasureAtmFlags extends FlagValues<typeof securityFlags> {
-  readonly connect: readonly string[];
-  readonly messages: number;
-  readonly inFlight: number;
-  readonly record: string | undefined;
-}
-
 export function measureAtm(
-  { flags, json, terminal, signal }: Invocation<MeasureAtmFlags>,
+  { flags, json, terminal, signal }: Invocation<StoreFlags>,
 ): Promise<number> {
   return withCaller(flags, async (caller, history) => {
     const backend = new RemoteBackend(caller, flags.connect, systemClock);
     const options = { backend, clock: systemClock, unique: randomIdentity };
-    const clients = clientsOf(
-      flags,
-      () => history === null ? new AtmClient(options) : new RecordedAtmClient(options, history),
-    );
+    const clients = Array.from({ length: flags.inFlight }, () => {
+      return history === null ? new AtmClient(options) : new RecordedAtmClient(options, history);
+    });
     // The checker must see every movement of an account from its first on.
     const prefix = history === null ? "bench-" : `bench-${randomIdentity()}-`;
     const account = (number: number) => `${prefix}${number % ACCOUNTS}`;
     const emptyAll = () =>
-      measured({ ...flags, messages: Math.min(flags.messages, ACCOUNTS) }, UNINTERRUPTED, (
-        number,
-        worker,
-      ) => emptyAccount(clients[worker], account(number)));
+      measured(firstOf(ACCOUNTS, flags), UNINTERRUPTED, (number, worker) => {
+        return emptyAccount(clients[worker], account(number));
+      });
     const figures = await cleaningUp(terminal, `money in ${prefix}*`, emptyAll, async () => {
       const deposits = await measured(flags, signal, async (number, worker) => {
         const deposit = { op: "deposit", account: account(number), cents: 1 } as const;
@@ -137,9 +117,8 @@ export function measureAtm(
   });
 }
 
-/** A client for each operation at a time. */
-function clientsOf<C>({ inFlight }: Work, newClient: () => C): readonly C[] {
-  return Array.from({ length: inFlight }, newClient);
+function firstOf(most: number, { messages, inFlight }: Work): Work {
+  return { messages: Math.min(messages, most), inFlight };
 }
 
 /** Withdraws all that an account holds; one that was never opened is as good as empty. */
@@ -174,10 +153,8 @@ async function cleaningUp<T>(
   }
 }
 
-type CallerFlags = FlagValues<typeof securityFlags> & { readonly record?: string | undefined };
-
 async function withCaller<T>(
-  flags: CallerFlags,
+  flags: StoreFlags,
   run: (caller: RpcClient, history: RecordFile | null) => Promise<T>,
 ): Promise<T> {
   const caller = newCaller(flags, "bench");

@@ -16,8 +16,7 @@ import { describeGroupMethod } from "../../queue/protocol/mod.ts";
 import { HistoryRecorder } from "../check/recorder.ts";
 import { lastText } from "../cli/lines.ts";
 import { type AppJudgement, judgeApp } from "./app_verdict.ts";
-import { Fleet } from "./fleet.ts";
-import { Ports } from "./ports.ts";
+import { Fleet, Ports } from "./fleet.ts";
 import { QueueServers } from "./queue_servers.ts";
 
 export interface AppSettings {

@@ -10,7 +10,7 @@ import type { Prng } from "../../base/prng.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { OpenOperation, Recorder } from "../check/recorder.ts";
 import type { Value } from "../check/values.ts";
-import type { Answer, Terminal } from "./terminal.ts";
+import type { Repl } from "../cli/repl.ts";
 
 /** One operation: what is typed, how it is recorded, and how its answer reads. */
 export interface Request {
@@ -123,4 +123,22 @@ export class Clients {
 
 function isUnknown(answer: Answer): boolean {
   return !answer.ok && answer.code === "outcome_unknown";
+}
+
+// deno-lint-ignore no-explicit-any
+export type Answer = any;
+
+/** A client of a bank or a store: a typed line in, the object that `--json` prints out. */
+export class Terminal {
+  /** The longest that a client waited for an answer. */
+  slowestMs = 0;
+
+  constructor(private readonly repl: Repl) {}
+
+  async ask(line: string): Promise<Answer> {
+    const startMs = systemClock.monotonicMs();
+    const reply = await this.repl.line(line);
+    this.slowestMs = Math.max(this.slowestMs, systemClock.monotonicMs() - startMs);
+    return JSON.parse(String(reply!.show("json")));
+  }
 }

@@ -10,9 +10,8 @@ import { formatCents } from "../../apps/bank/amounts.ts";
 import type { HistoryEvent } from "../check/history_event.ts";
 import type { OpenOperation } from "../check/recorder.ts";
 import { counted } from "../cli/units.ts";
-import type { Request } from "./asking.ts";
+import type { Answer, Request } from "./asking.ts";
 import { GroupServers } from "./group_servers.ts";
-import type { Answer } from "./terminal.ts";
 import type { Scene, Workload } from "./workload.ts";
 
 const ACCOUNTS = ["p1", "p2", "p3", "p4", "p5"];

@@ -10,7 +10,6 @@ import { Child } from "../cli/children.ts";
 import { verifyDirectory } from "../../consensus/storage/inspect.ts";
 import { checks, existingDataDirectory, faultLine } from "../inspect/deno_data_directory.ts";
 import { Links } from "./links.ts";
-import type { Ports } from "./ports.ts";
 import type { FaultName } from "./settings.ts";
 import { compileShim, ShimControl } from "./shim.ts";
 import { SmallDisk } from "./small_disk.ts";
@@ -224,4 +223,30 @@ export async function ended(server: Server, why: string, patienceMs: number): Pr
   if (await soon(patienceMs, server.process.ended) !== null) return;
   const state = `it still runs ${patienceMs / 1_000} s after ${why}`;
   throw new TrilogError("internal", `Cannot see the end of ${server.name}: ${state}`);
+}
+
+const HIGHEST_PORT = 65_535;
+
+/** Free ports of loopback, each given out once: a server that is killed returns at the same one. */
+export class Ports {
+  constructor(private next: number) {}
+
+  take(): number {
+    while (this.next <= HIGHEST_PORT) {
+      const port = this.next;
+      this.next += 1;
+      if (isFree(port)) return port;
+    }
+    throw new TrilogError("address_in_use", "Cannot find a free port: choose another --base-port");
+  }
+}
+
+function isFree(port: number): boolean {
+  try {
+    Deno.listen({ hostname: "127.0.0.1", port }).close();
+    return true;
+  } catch (thrown) {
+    if (thrown instanceof Deno.errors.AddrInUse) return false;
+    throw thrown;
+  }
 }

@@ -12,9 +12,8 @@ import type { NodeStatus } from "../../consensus/node/protocol.ts";
 import type { Repl } from "../cli/repl.ts";
 import { roundedDuration } from "../cli/units.ts";
 import { newCaller } from "../credentials/caller.ts";
-import { Clients, type Request } from "./asking.ts";
+import { Clients, type Request, Terminal } from "./asking.ts";
 import { SEGMENT_BYTES } from "./fleet.ts";
-import { Terminal } from "./terminal.ts";
 import { eventually } from "./waiting.ts";
 import { type Proof, type Scene, Workers, type Workload } from "./workload.ts";
 

@@ -71,11 +71,8 @@ export async function testApp(
 ): Promise<number> {
   const report = (line: string) => printError(terminal, line);
   report(`seed ${seed}: starting the servers`);
-  const judged = await breakApp(
-    { command: app, orders, basePort, seed, durationMs },
-    report,
-    signal,
-  );
+  const settings = { command: app, orders, basePort, seed, durationMs };
+  const judged = await breakApp(settings, report, signal);
   if (judged === null) return exitStatus.interrupted;
   const { lines, ...result } = judged;
   await terminal.print(json ? JSON.stringify({ seed, ...result }) : lines.join("\n"));

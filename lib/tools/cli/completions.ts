@@ -3,7 +3,7 @@
  * groups and brokers are asked for when they are needed, by `trilog completions --names KIND`.
  */
 
-import { type Command, positionalName } from "./command.ts";
+import type { Command } from "./command.ts";
 import { type Completion, type Flag, flagName } from "./flags.ts";
 import { COMMON_FLAGS } from "./parse.ts";
 
@@ -26,7 +26,6 @@ interface Node {
   readonly flags: readonly (readonly [name: string, flag: Flag])[];
   /** Words that the first positional may be. */
   readonly choices: readonly string[];
-  readonly firstPositional: string | null;
   /** What else the first positional is completed with. */
   readonly completion: Completion | null;
 }
@@ -38,7 +37,6 @@ function flatten(commands: readonly Command[]): Node[] {
     children: commands,
     flags: [["help", COMMON_FLAGS.help], ["version", COMMON_FLAGS.version]],
     choices: [],
-    firstPositional: null,
     completion: null,
   }];
   const visit = (command: Command, above: string) => {
@@ -51,7 +49,6 @@ function flatten(commands: readonly Command[]): Node[] {
       children: command.subcommands ?? [],
       flags: flags.map(([name, flag]) => [flagName(name), flag] as const),
       choices: first?.[1].choices ?? [],
-      firstPositional: first === undefined ? null : positionalName(first[0]),
       completion: first?.[1].completion ?? null,
     });
     for (const child of command.subcommands ?? []) visit(child, path);

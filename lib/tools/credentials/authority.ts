@@ -9,6 +9,8 @@ import { randomBytes } from "../../base/system_random.ts";
 import { readBytes } from "../cli/deno_text_file.ts";
 import { pemText } from "./pem.ts";
 import { refuseForeignDirectory, refuseReadable } from "./secrets.ts";
+import type { Invocation } from "../cli/command.ts";
+import { printLines } from "../cli/terminal.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const DAY_MS = 24 * 3_600_000;
@@ -132,4 +134,21 @@ async function writeKey(path: string, key: CryptoKey): Promise<void> {
   const pem = x509.PemConverter.encode(await crypto.subtle.exportKey("pkcs8", key), "PRIVATE KEY");
   Deno.writeTextFileSync(`${path}.tmp`, `${pem}\n`, { createNew: true, mode: 0o600 });
   Deno.renameSync(`${path}.tmp`, path);
+}
+
+/** Makes the certificates of a small cluster, and prints their files. */
+export async function initTls(
+  { args: { dir, hosts }, flags, json, terminal }: Invocation<
+    { readonly days: number },
+    { readonly dir: string; readonly hosts: readonly string[] }
+  >,
+): Promise<number> {
+  const authority = await openAuthority(dir);
+  const lines: string[] = [];
+  for (const host of hosts.length === 0 ? ["localhost"] : hosts) {
+    const { cert, key } = await issue(dir, authority, host, flags.days);
+    lines.push(json ? JSON.stringify({ host, cert, key }) : `${host}: ${cert}, ${key}`);
+  }
+  await printLines(terminal, lines);
+  return 0;
 }

@@ -9,6 +9,7 @@ import { hexOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { randomBytes } from "../../base/system_random.ts";
 import {
+  clientToken,
   type Credential,
   isClientToken,
   tokenCredential,
@@ -19,6 +20,8 @@ import { stateFile } from "../cli/deno_history_file.ts";
 import type { FlagValues } from "../cli/flags.ts";
 import { systemState } from "../cli/system_errors.ts";
 import { exists, readTextFile } from "../cli/deno_text_file.ts";
+import type { Invocation } from "../cli/command.ts";
+import { exitStatus } from "../cli/program.ts";
 
 /** Random bytes of a secret that is made here. */
 const SECRET_BYTES = 32;
@@ -174,4 +177,18 @@ function syncFile(path: string): void {
 
 function usage(state: string): TrilogError {
   return new TrilogError("usage", `Cannot prove anything: ${state}`);
+}
+
+const TOKEN_BYTES = 32;
+
+export async function printNewToken({ terminal }: Invocation): Promise<number> {
+  await terminal.print(hexOf(randomBytes(TOKEN_BYTES)));
+  return exitStatus.done;
+}
+
+export async function printClientToken(
+  { flags, terminal }: Invocation<{ readonly tokenFile: string }>,
+): Promise<number> {
+  await terminal.print(clientToken(readToken(flags)));
+  return exitStatus.done;
 }

@@ -1,4 +1,4 @@
-/** PURE. Failures that the simulator describes and a recording does not show, in three pictures. */
+/** PURE. Captions in three frames for failures that the simulator reports and a recording lacks. */
 
 import type { RuleName } from "./rules.ts";
 
@@ -7,7 +7,7 @@ type Three = readonly [before: string, step: string, after: string];
 export interface Told {
   readonly text: string;
   readonly captions: Three;
-  /** What stands below the guilty server; null: nothing. */
+  /** The labels below the faulty server; null: none. */
   readonly lines: Three | null;
 }
 
@@ -80,7 +80,7 @@ const STORIES: readonly Story[] = [
   },
 ];
 
-/** Null: there is no story of this. */
+/** Null: no pattern matches the report. */
 export function toldBy(reported: string, leader: string): Told | null {
   for (const { pattern, tell } of STORIES) {
     const found = pattern.exec(reported);
@@ -89,7 +89,7 @@ export function toldBy(reported: string, leader: string): Told | null {
   return null;
 }
 
-/** What a broken rule leads to, where the recording has nothing of it. */
+/** The consequence of each broken rule, for recordings that do not show it. */
 export const HARMS: Readonly<Record<RuleName, string>> = {
   oneVote: "Two candidates may each count a majority.",
   upToDate: "A leader may now replace what is committed.",

@@ -5,10 +5,9 @@ import { prepareBroker, startBroker } from "../../server/broker.ts";
 import { ClusterHttp } from "../../server/cluster_http.ts";
 import { starterEnded } from "../cli/children.ts";
 import type { Invocation } from "../cli/command.ts";
-import type { nodeFlags } from "../cli/common_flags.ts";
 import type { FlagValues } from "../cli/flags.ts";
 import { printError } from "../cli/terminal.ts";
-import { processOptions, sharesWithHttp } from "./deno_server_setup.ts";
+import { processOptions, type ServerFlags, sharesWithHttp } from "./deno_server_setup.ts";
 import {
   type brokerFlags,
   brokerSettings,
@@ -20,14 +19,8 @@ import { serve } from "./serving.ts";
 const STARTER_GONE = "Cannot go on: the server that started this broker has ended";
 
 interface OwnBrokerFlags
-  extends
-    FlagValues<typeof nodeFlags>,
-    FlagValues<typeof brokerFlags>,
-    FlagValues<typeof httpAddressFlags> {
-  readonly id: string;
-  readonly listen: string;
+  extends ServerFlags, FlagValues<typeof brokerFlags & typeof httpAddressFlags> {
   readonly managers: readonly string[];
-  readonly data: string;
   readonly rack: string | undefined;
   readonly server: string | undefined;
 }
@@ -49,7 +42,7 @@ export function runBroker(
       process: broker.process,
       access: broker.access,
       managers,
-      isRegistered: () => broker.isRegistered,
+      isRegistered: () => broker.registering === null,
     });
     starterEnded(terminal).then(() => onFatal(new TrilogError("cancelled", STARTER_GONE)));
     return {

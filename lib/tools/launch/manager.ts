@@ -5,10 +5,14 @@ import { Access } from "../../queue/access/access.ts";
 import { ClusterHttp } from "../../server/cluster_http.ts";
 import { startManager } from "../../server/manager.ts";
 import type { Invocation } from "../cli/command.ts";
-import type { nodeFlags } from "../cli/common_flags.ts";
 import type { FlagValues, Member } from "../cli/flags.ts";
 import { printError } from "../cli/terminal.ts";
-import { checkOwnPeer, processOptions, sharesWithHttp } from "./deno_server_setup.ts";
+import {
+  checkOwnPeer,
+  processOptions,
+  type ServerFlags,
+  sharesWithHttp,
+} from "./deno_server_setup.ts";
 import {
   type httpAddressFlags,
   httpSettings,
@@ -18,14 +22,8 @@ import {
 import { serve } from "./serving.ts";
 
 interface OwnManagerFlags
-  extends
-    FlagValues<typeof nodeFlags>,
-    FlagValues<typeof managerFlags>,
-    FlagValues<typeof httpAddressFlags> {
-  readonly id: string;
-  readonly listen: string;
+  extends ServerFlags, FlagValues<typeof managerFlags & typeof httpAddressFlags> {
   readonly peers: readonly Member[];
-  readonly data: string;
 }
 
 export function runManager(

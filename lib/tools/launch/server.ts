@@ -1,4 +1,4 @@
-/** Runs `trilog server`: its two directories, its port and its other cores. */
+/** Runs `trilog server`: a manager and a broker on one port, and a broker for each further core. */
 
 import { join as joinPath } from "node:path";
 import { TrilogError } from "../../base/errors.ts";
@@ -22,20 +22,17 @@ import {
   httpSettings,
   type managerFlags,
   managerSettings,
+  rackFlag,
 } from "./server_flags.ts";
 import { serve } from "./serving.ts";
 
 /** Files that the manager may have open at a time; the broker has the rest. */
 const MANAGER_FILES = 64;
-/** Addresses that a server may listen on, and that nobody can dial from elsewhere. */
+/** Wildcard addresses: a server can listen on them, but other hosts cannot dial them. */
 const ANY = /^(0\.0\.0\.0|\[::\]):/;
 
 const { advertise: _, ...sharedFlags } = nodeFlags;
-export const rackFlag = {
-  type: "string",
-  help: "failure domain: replicas are spread over several",
-} as const;
-/** Flags that the brokers of the other cores get, too. */
+/** Flags that are passed on to the brokers of the further cores. */
 const passedFlags = { ...brokerFlags, ...sharedFlags, rack: rackFlag } as const;
 
 interface OwnServerFlags extends
@@ -110,12 +107,12 @@ export function runServer(
   });
 }
 
-/** Port 0 picks one: nobody knows it before. */
+/** With port 0 the system picks the port, so the address is unknown before the bind. */
 function boundTo(listen: string): string | undefined {
   return listen.endsWith(":0") ? undefined : listen;
 }
 
-/** The name under which the data began. */
+/** The server's name as its data directories store it. */
 function storedName(data: Readonly<Record<string, string>>): string | undefined {
   return Object.values(data).map((directory) => readIdentity(new DenoDisk(directory))?.name)
     .find((name) => name !== undefined);

@@ -16,6 +16,11 @@ const dashboardOperations = {
   help: "let the dashboard drain brokers, move partitions and reset groups",
 } as const;
 
+export const rackFlag = {
+  type: "string",
+  help: "failure domain: replicas are spread over several",
+} as const;
+
 /** Flags that only managers have, and that `trilog up` passes on to them. */
 export const managerFlags = {
   ...memberFlags,

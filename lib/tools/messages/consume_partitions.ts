@@ -1,6 +1,7 @@
 /** `trilog consume` without a group: prints partitions from a position on. */
 
 import { unlessAborted } from "../../base/abort.ts";
+import { Changes } from "../../base/changes.ts";
 import type { Clock } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
@@ -43,10 +44,17 @@ const LOOK_MS = 500;
  * with `follow`; until enough was printed, or until the signal.
  */
 export async function consumePartitions(queue: Queue, options: Consumption): Promise<void> {
-  const reading = options.partitions.map((partition) =>
-    consumePartition(queue, partition, options.position, options)
-  );
-  if (options.follow && options.added) reading.push(consumeAdded(queue, options, options.added));
+  await consumeAll(queue, options, () => options.position);
+}
+
+async function consumeAll(
+  queue: Queue,
+  options: Consumption,
+  positionIn: (partition: number) => LogPosition,
+): Promise<void> {
+  const { partitions, follow, added } = options;
+  const reading = partitions.map((one) => consumePartition(queue, one, positionIn(one), options));
+  if (follow && added) reading.push(consumeAdded(queue, options, added));
   await Promise.all(reading);
 }
 
@@ -70,26 +78,13 @@ async function consumeAdded(
         }),
       );
     }
-    await pause(clock, signal);
+    await new Changes(clock).wait(() => false, LOOK_MS, signal);
     if (failure !== null) throw failure;
   }
   await Promise.all(reading);
 }
 
-function pause(clock: Clock, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = () => {
-      timer.cancel();
-      signal.removeEventListener("abort", end);
-      resolve();
-    };
-    const timer = clock.after(LOOK_MS, end);
-    signal.addEventListener("abort", end, { once: true });
-  });
-}
-
-/**
- * Prints the last `count` messages of all the partitions together, in the order of their times
+/** Prints the last `count` messages of all the partitions together, in the order of their times
  * (that of a partition is kept); then what follows, with `follow`. Memory for `count` messages.
  */
 export async function consumeLast(
@@ -114,13 +109,7 @@ export async function consumeLast(
     if (printer.full || signal.aborted) return;
     await printer.print(partition, [record]);
   }
-  if (!follow) return;
-  const reading = partitions.map((partition) => {
-    const position = { kind: "offset", offset: ends.get(partition)! } as const;
-    return consumePartition(queue, partition, position, options);
-  });
-  if (options.added) reading.push(consumeAdded(queue, options, options.added));
-  await Promise.all(reading);
+  if (follow) await consumeAll(queue, options, (at) => ({ kind: "offset", offset: ends.get(at)! }));
 }
 
 async function consumePartition(

@@ -100,7 +100,7 @@ export function produceLines(
 
 /** JSON and keys are text; other lines keep all their bytes. */
 function inputOf(
-  { input, keySeparator }: { readonly input: string; readonly keySeparator: string | undefined },
+  { input, keySeparator }: ProduceFlags,
   terminal: Terminal,
 ): AsyncIterable<Uint8Array> {
   if (input === "json" || keySeparator !== undefined) return textChunks(terminal.stdin);
@@ -111,14 +111,7 @@ function inputOf(
 }
 
 /** How the flags say that a line is read. */
-function readerOf(
-  { input, keySeparator, partition, header }: {
-    readonly input: "lines" | "json";
-    readonly keySeparator: string | undefined;
-    readonly partition: number | undefined;
-    readonly header: readonly string[];
-  },
-): MessageReader {
+function readerOf({ input, keySeparator, partition, header }: ProduceFlags): MessageReader {
   const headers = header.map(parseHeader);
   const common = { headers, ...(partition === undefined ? {} : { partition }) };
   if (input === "lines") {
@@ -129,11 +122,7 @@ function readerOf(
 }
 
 /** When the messages are due, as the flags say. */
-function dueOf({ delay: delayMs, at, ttl: ttlMs }: {
-  readonly delay: number | undefined;
-  readonly at: string | undefined;
-  readonly ttl: number | undefined;
-}): Due {
+function dueOf({ delay: delayMs, at, ttl: ttlMs }: ProduceFlags): Due {
   if (at === undefined) return { delayMs, ttlMs, atMs: undefined };
   if (delayMs !== undefined) throw new TrilogError("usage", "Cannot use --at and --delay together");
   const time = readTime(at);

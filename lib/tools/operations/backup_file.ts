@@ -17,7 +17,7 @@
 import { existsSync, statSync } from "node:fs";
 import { crc32 } from "node:zlib";
 import * as t from "../../base/codec.ts";
-import { utf8, viewOf } from "../../base/bytes.ts";
+import { concatBytes, utf8, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
@@ -258,10 +258,7 @@ class Source {
       const more = new Uint8Array(READ_BYTES);
       const count = onFile(`read ${this.path}`, () => this.file.readSync(more));
       if (count === null) return null;
-      const joined = new Uint8Array(this.buffer.length + count);
-      joined.set(this.buffer);
-      joined.set(more.subarray(0, count), this.buffer.length);
-      this.buffer = joined;
+      this.buffer = concatBytes([this.buffer, more.subarray(0, count)]);
     }
     const taken = this.buffer.subarray(0, length);
     this.buffer = this.buffer.subarray(length);

@@ -3,6 +3,7 @@
 import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
+import type { TopicPartition } from "../../queue/client/consumer_options.ts";
 import type { Telling } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
 import { printError, printResult } from "../cli/terminal.ts";
@@ -28,7 +29,7 @@ export interface PartitionRecovery extends Telling {
   readonly ask: Ask;
   readonly caller: Caller;
   /** Empty: all partitions without a living majority. */
-  readonly named: readonly Place[];
+  readonly named: readonly TopicPartition[];
   /** Without it they are only looked at. */
   readonly acceptLoss: boolean;
 }
@@ -37,7 +38,7 @@ export interface PartitionRecovery extends Telling {
 export async function recoverPartitions(recovery: PartitionRecovery): Promise<number> {
   const { ask, caller, named, acceptLoss, terminal, signal } = recovery;
   const places = named.length > 0 ? named : await withoutMajority(ask, caller);
-  const recovered: Place[] = [];
+  const recovered: TopicPartition[] = [];
   let refused = 0;
   for (const place of places) {
     try {
@@ -66,13 +67,7 @@ export async function recoverPartitions(recovery: PartitionRecovery): Promise<nu
   return refused === 0 ? exitStatus.done : exitStatus.failed;
 }
 
-/** A partition as it is named on the command line. */
-interface Place {
-  readonly topic: string;
-  readonly partition: number;
-}
-
-function nameOf({ topic, partition }: Place): string {
+function nameOf({ topic, partition }: TopicPartition): string {
   return `${topic}/${partition}`;
 }
 
@@ -80,7 +75,7 @@ function nameOf({ topic, partition }: Place): string {
  * All partitions of which too few voters are alive, as the managers know or, in the middle of a move,
  * the logs; throws if there is none.
  */
-async function withoutMajority(ask: Ask, caller: Caller): Promise<readonly Place[]> {
+async function withoutMajority(ask: Ask, caller: Caller): Promise<readonly TopicPartition[]> {
   const cluster = await statusOf(ask);
   const stuck = await readStuck(cluster, serverAsker(caller), Infinity);
   const found = cluster.partitions.filter((status) => {
@@ -93,7 +88,11 @@ async function withoutMajority(ask: Ask, caller: Caller): Promise<readonly Place
 }
 
 /** Has the managers continue a partition with the survivor that was found. */
-async function goOn(ask: Ask, { topic, partition }: Place, finding: Finding): Promise<void> {
+async function goOn(
+  ask: Ask,
+  { topic, partition }: TopicPartition,
+  finding: Finding,
+): Promise<void> {
   const { survivor: { replicaId: survivor }, survivors: [{ quorums }], nextOffset, status } =
     finding;
   const what = { requestId: newRequestId(), topic, partition, epoch: status.epoch };
@@ -114,7 +113,7 @@ interface Finding {
   readonly nextOffset: number;
 }
 
-async function survey(ask: Ask, caller: Caller, place: Place): Promise<Finding> {
+async function survey(ask: Ask, caller: Caller, place: TopicPartition): Promise<Finding> {
   const look = async () => {
     const cluster = await statusOf(ask);
     const status = partitionOf(cluster, place);
@@ -163,7 +162,7 @@ function statusOf(ask: Ask): Promise<ClusterStatus> {
   return ask(clusterStatusMethod, { consistency: "linearizable" });
 }
 
-function partitionOf({ partitions }: ClusterStatus, place: Place): PartitionStatus {
+function partitionOf({ partitions }: ClusterStatus, place: TopicPartition): PartitionStatus {
   const { topic, partition } = place;
   const own = partitions.filter((one) => one.topic === topic);
   const found = own.find((one) => one.partition === partition);

@@ -6,6 +6,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { Disk, DiskFile, DiskLock } from "../../consensus/storage/disk.ts";
+import { Counts } from "./counts.ts";
 import { FileContent, type Misdirection } from "./disk_file.ts";
 import { copyDurable, Directory, Names, partsOf } from "./disk_names.ts";
 import type { SimProcess } from "./process.ts";
@@ -19,9 +20,6 @@ export interface SimDiskOptions {
 
 export const quickDisk: SimDiskOptions = { syncMs: [0.2, 0.8], capacityBytes: null };
 
-/** Faults that fired, by name, for a run that must prove it tested something. */
-export type FaultCounts = Map<string, number>;
-
 /** A medium's content at some moment; see {@link SimDisk.snapshotState}. */
 export interface DiskState {
   readonly root: Directory;
@@ -34,7 +32,8 @@ export interface DiskState {
 export type CrashKind = "kill" | "power" | "lost";
 
 export class SimDisk implements Disk {
-  readonly faultsFired: FaultCounts = new Map();
+  /** For a run that must prove that it tested something. */
+  readonly faultsFired = new Counts();
   /** Called when a file got a new name, before that is durable. */
   onRename: ((to: string) => void) | null = null;
   /** Called before a file is written to. */
@@ -205,7 +204,7 @@ export class SimDisk implements Disk {
     const node = this.names.find(path);
     if (!(node instanceof FileContent) || position >= node.durableBytes().length) return;
     node.rot(position, mask);
-    this.fired("rot");
+    this.faultsFired.add("rot");
   }
 
   /** All files with the size of their durable content: places for rot. */
@@ -237,7 +236,7 @@ export class SimDisk implements Disk {
   restoreState(state: DiskState): void {
     this.names = new Names();
     this.names.root = copyDurable(state.root);
-    this.fired("rollback");
+    this.faultsFired.add("rollback");
   }
 
   /** A directory is gone with all that it held, durably. Between processes only. */
@@ -246,7 +245,7 @@ export class SimDisk implements Disk {
     if (place === null) return;
     this.names.change([{ ...place, node: null }]);
     this.names.settle(place.directory);
-    this.fired("lost_group");
+    this.faultsFired.add("lost_group");
   }
 
   /** The disk is replaced by an empty one. Between processes only. */
@@ -254,7 +253,7 @@ export class SimDisk implements Disk {
     this.names = new Names();
     this.failingSyncs = this.failingReads = 0;
     this.misdirectNext = null;
-    this.fired("wipe");
+    this.faultsFired.add("wipe");
   }
 
   // What its files need.
@@ -263,7 +262,7 @@ export class SimDisk implements Disk {
   takeReadFault(path: string): void {
     if (this.failingReads === 0) return;
     this.failingReads -= 1;
-    this.fired("read_error");
+    this.faultsFired.add("read_error");
     throw failed("read", path, "input/output error");
   }
 
@@ -271,7 +270,7 @@ export class SimDisk implements Disk {
   grow(path: string, byBytes: number): void {
     const free = this.freeBytes();
     if (free !== null && byBytes > free) {
-      this.fired("disk_full");
+      this.faultsFired.add("disk_full");
       throw new TrilogError("disk_full", `Cannot write ${path}: no space is left on the disk`);
     }
   }
@@ -286,7 +285,7 @@ export class SimDisk implements Disk {
     const how = this.misdirectNext;
     if (how === null) return undefined;
     this.misdirectNext = null;
-    this.fired("misdirected_write");
+    this.faultsFired.add("misdirected_write");
     const durable = file.durableBytes().length;
     if (how === "lost" || durable === 0) return null;
     return { file, position: this.random.below(durable) };
@@ -336,19 +335,15 @@ export class SimDisk implements Disk {
 
   private syncTimeMs(): number {
     const [low, high] = this.syncMs;
-    if (this.slowMs > 0) this.fired("slow_disk");
+    if (this.slowMs > 0) this.faultsFired.add("slow_disk");
     return low + this.random.next() * (high - low) + this.slowMs;
   }
 
   private takeSyncFault(path: string): void {
     if (this.failingSyncs === 0) return;
     this.failingSyncs -= 1;
-    this.fired("sync_error");
+    this.faultsFired.add("sync_error");
     throw failed("sync", path, "input/output error");
-  }
-
-  private fired(fault: string): void {
-    this.faultsFired.set(fault, (this.faultsFired.get(fault) ?? 0) + 1);
   }
 }
 

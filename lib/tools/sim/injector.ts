@@ -96,18 +96,10 @@ export class Injector extends FaultInjector<Fault, SimNode> {
 
   private reset({ name }: SimNode, forMs: number): boolean {
     const { network, nodes } = this.cluster;
-    const others = nodes.filter((other) => other.name !== name);
-    for (const other of others) {
-      network.cut(name, other.name);
-      network.cut(other.name, name);
-      network.reset(name, other.name);
-    }
-    this.later(forMs, () => {
-      for (const other of others) {
-        network.mend(name, other.name);
-        network.mend(other.name, name);
-      }
-    });
+    const others = nodes.map((node) => node.name).filter((other) => other !== name);
+    const mend = network.isolate(name, others);
+    for (const other of others) network.reset(name, other);
+    this.later(forMs, mend);
     return others.length > 0;
   }
 }

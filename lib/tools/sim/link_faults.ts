@@ -18,6 +18,13 @@ export class LinkFaults {
     this.cuts.delete(linkOf(from, to));
   }
 
+  /** Cuts both directions between one machine and others; returns what ends that. */
+  isolate(name: string, others: readonly string[]): () => void {
+    const links = others.flatMap((other) => [linkOf(name, other), linkOf(other, name)]);
+    for (const link of links) this.cuts.add(link);
+    return () => links.forEach((link) => this.cuts.delete(link));
+  }
+
   /** What goes from one machine to another takes `extraMs` longer; 0 ends that. */
   clog(from: string, to: string, extraMs: number): void {
     this.clogs.set(linkOf(from, to), extraMs);

@@ -49,11 +49,6 @@ export class Scheduler {
     return this.stepCount;
   }
 
-  /** Events that are waiting, cancelled ones included. */
-  get waiting(): number {
-    return this.heap.length;
-  }
-
   /** Whether a trace is written for people. */
   get traced(): boolean {
     return this.onEvent !== null;

@@ -1,4 +1,4 @@
-/** The life of a message in lines for people. */
+/** Formats the trace of a message for the terminal. */
 
 import { displayText } from "../../base/bytes.ts";
 import { printable } from "../../base/visible.ts";
@@ -7,7 +7,7 @@ import { counted, groupedNumber } from "../cli/units.ts";
 import { shownGroupName } from "../../queue/protocol/group_names.ts";
 import type { GroupLife, MessageLife, ReplicaLife } from "./life.ts";
 
-/** Names and what is said of them, for a table without titles. */
+/** A row of a table without a header. */
 export type Row = readonly [part: string, who: string, what: string];
 
 export function lifeRows(life: MessageLife): Row[] {

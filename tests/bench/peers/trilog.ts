@@ -1,8 +1,8 @@
 /** Ours: three `trilog server` processes; three nodes of the store or the bank when they are asked for. */
 
 import { join } from "@std/path";
-import { produceMany } from "../../../lib/tools/bench/produce.ts";
 import { Client } from "../../../lib/queue/client/mod.ts";
+import { produceMany } from "../../../lib/tools/bench/queue.ts";
 import { eventually, freePort, type Harness } from "../../e2e/harness.ts";
 import { Servers } from "../../e2e/servers.ts";
 import { figuresOf } from "../figures.ts";

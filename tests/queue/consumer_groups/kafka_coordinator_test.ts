@@ -10,8 +10,7 @@ import {
   leaveGroupMethod,
   reserveGenerationMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import type { ConsumerGroup } from "../../../lib/queue/metadata/group_records.ts";
-import type { KafkaGroup } from "../../../lib/queue/metadata/kafka_group_records.ts";
+import type { ConsumerGroup, KafkaGroup } from "../../../lib/queue/metadata/group_records.ts";
 import { assignmentOf, KafkaMembers, type Member } from "../manager/kafka_group_fixture.ts";
 import { second } from "../manager/manager_fixture.ts";
 import { processorMs } from "../../processor_time.ts";

@@ -3,9 +3,9 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { displayText, utf8 } from "../../../lib/base/bytes.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
-import { HttpDoor } from "../../../lib/queue/http/door.ts";
 import { type HttpRequest, success } from "../../../lib/queue/http/message.ts";
 import { HttpServer } from "../../../lib/queue/http/system_server.ts";
+import { HttpDoor } from "../../../lib/queue/http/system_stream.ts";
 import { newClient, RawSocket, TestNode, until } from "../../consensus/net/helpers.ts";
 
 async function withDoor(

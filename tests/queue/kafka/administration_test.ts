@@ -17,8 +17,8 @@ import type {
   KafkaRequest,
   KafkaResponse,
 } from "../../../lib/queue/kafka/messages/mod.ts";
+import { numberNodes } from "../../../lib/queue/metadata/brokers.ts";
 import type { AnyCommand } from "../../../lib/queue/metadata/command.ts";
-import { numberNodes } from "../../../lib/queue/metadata/node_numbers.ts";
 import { alterTopic, createTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { brokersView, topicsView } from "../../../lib/queue/metadata/views.ts";
 import {

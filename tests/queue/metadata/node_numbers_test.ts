@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
+import { numberNodes } from "../../../lib/queue/metadata/brokers.ts";
 import { removeBroker } from "../../../lib/queue/metadata/drains.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
-import { numberNodes } from "../../../lib/queue/metadata/node_numbers.ts";
 import { clusterOf } from "./fixture.ts";
 
 Deno.test("a broker's name has one number for good, also after its removal and a restart", () => {

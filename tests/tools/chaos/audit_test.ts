@@ -1,11 +1,10 @@
 /** That the audits of `trilog chaos` refuse what a broken system would show. */
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { Clients, type Request } from "../../../lib/tools/chaos/asking.ts";
+import { Clients, type Request, Terminal } from "../../../lib/tools/chaos/asking.ts";
 import { auditMoney, TOTAL_CENTS } from "../../../lib/tools/chaos/bank.ts";
 
 import { demandEnough, demandOrder } from "../../../lib/tools/chaos/run.ts";
-import { Terminal } from "../../../lib/tools/chaos/terminal.ts";
 import { FAULT_NAMES, type FaultName, namesOf } from "../../../lib/tools/chaos/settings.ts";
 import { operationsOf } from "../../../lib/tools/check/history.ts";
 import { Prng } from "../../../lib/base/prng.ts";

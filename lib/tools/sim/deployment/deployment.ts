@@ -13,8 +13,8 @@ import { World } from "../world.ts";
 import { type Machine, METADATA_GROUP, type Surroundings } from "./machine.ts";
 import type { DeploymentOptions, Growth } from "./options.ts";
 import { BrokerMachine, ManagerMachine, ServerMachine } from "./servers.ts";
-import { TwoVoters } from "./two_voters.ts";
 import { Oracles } from "./watched_host.ts";
+import { BrokenInvariant } from "../oracle.ts";
 
 /** Servers of a new deployment are started within this time. */
 const FIRST_START_MS = 300;
@@ -188,4 +188,21 @@ export function numbered(letter: string, count: number): string[] {
 
 function addressOf(name: string): string {
   return `${name}:${PORT}`;
+}
+
+/**
+ * Among servers no group has two voters: the loss of either would stop both. The exception is a group of
+ * three with a damaged replica, whose vote was gone before the group let it go.
+ */
+class TwoVoters {
+  private readonly hadThree = new Set<string>();
+
+  constructor(private readonly mayBeDamaged: (group: string) => boolean) {}
+
+  /** Throws `BrokenInvariant`. */
+  check({ group, raft: { membership: { voters } } }: Replica): void {
+    if (voters.length > 2) this.hadThree.add(group);
+    if (voters.length !== 2 || (this.hadThree.has(group) && this.mayBeDamaged(group))) return;
+    throw new BrokenInvariant(`group ${group} has two voters: ${voters.join(" and ")}`);
+  }
 }

@@ -46,16 +46,9 @@ export class LostMajorities {
     if (fault.survivor % 2 === 0) return this.loseAllBut(found, fault);
     const { name } = found.machines[fault.survivor % found.machines.length];
     const others = found.machines.map((machine) => machine.name).filter((other) => other !== name);
-    const { links } = this.deployment;
-    for (const other of others) {
-      links.cut(name, other);
-      links.cut(other, name);
-    }
+    const mend = this.deployment.links.isolate(name, others);
     this.later(BEHIND_MS, () => {
-      for (const other of others) {
-        links.mend(name, other);
-        links.mend(other, name);
-      }
+      mend();
       const still = this.soundPartition(fault);
       if (still !== null) this.loseAllBut(still, fault);
     });

@@ -18,11 +18,8 @@ export class Oracles {
   private readonly groups = new Map<string, GroupOracle>();
 
   of(group: string): GroupOracle {
-    let oracle = this.groups.get(group);
-    if (oracle === undefined) {
-      oracle = new GroupOracle(group);
-      this.groups.set(group, oracle);
-    }
+    const oracle = this.groups.get(group) ?? new GroupOracle(group);
+    this.groups.set(group, oracle);
     return oracle;
   }
 

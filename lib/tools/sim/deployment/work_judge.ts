@@ -1,7 +1,7 @@
 /**
- * What the workers of a work group were handed out and what they said, and whether that keeps
- * its promises: one worker at a time, tries that count right, keys in order, nothing lost, and a dead
- * letter for each job that was given up or has used up its retries.
+ * Records the deliveries of a work group and the results of its workers, and checks the guarantees: one
+ * worker a job at a time, correct attempt counts, key order, no lost job, and a dead letter for each
+ * job that was rejected or has no retries left.
  */
 
 import { hexOf } from "../../../base/bytes.ts";
@@ -18,7 +18,7 @@ import { BrokenInvariant } from "../oracle.ts";
 export interface Call {
   readonly request: Pick<WorkRequest, "worker" | "results" | "room" | "held">;
   readonly sentMs: number;
-  /** Of the home's leader at that time; null: there was none. */
+  /** The term of the home's leader at that time; null: there was no leader. */
   readonly term: number | null;
 }
 
@@ -28,20 +28,20 @@ interface Delivery {
   /** When the worker asked for it, and when it came. */
   readonly askedMs: number;
   readonly atMs: number;
-  /** What the worker said about it, and when first; null and Infinity before. */
+  /** The worker's result, and when it was first sent; null and Infinity before. */
   outcome: WorkResult["outcome"] | null;
   saidMs: number;
-  /** The leader had that word while the worker had its lease. */
+  /** The leader received the result before the worker's lease expired. */
   wasInTime: boolean;
-  /** The last call that brought it, or said that the worker has it. */
+  /** The last call that delivered the job or listed it as held. */
   namedBy: Call;
-  /** The worker was silent for so long that another one may have the job. */
+  /** The lease may have expired, so another worker may have the job. */
   mayBeElsewhere: boolean;
 }
 
 interface Work {
   readonly deliveries: Delivery[];
-  /** When the first worker was told that its word "done" is kept. */
+  /** When the result "done" was first acknowledged. */
   keptMs: number;
 }
 
@@ -53,7 +53,7 @@ export interface Letter {
   readonly value: string;
 }
 
-/** A partition as it is in the end, and what the group says of it. */
+/** A partition at the end of the run, with the group's state of each job. */
 export interface JudgedPartition {
   readonly topic: string;
   readonly partition: number;
@@ -64,26 +64,26 @@ export interface JudgedPartition {
   readonly valueOf: (offset: number) => string | undefined;
   /** Of all partitions; null: the group keeps its dead jobs. */
   readonly letters: readonly Letter[] | null;
-  /** Their topic went on with loss. */
+  /** The topic of dead letters was recovered with loss. */
   readonly mayLackLetters: boolean;
 }
 
 export class WorkJudge {
   private readonly work = new Map<string, Work>();
-  /** By number of the lane and offset: which delivery a worker's word is about. */
+  /** Finds the delivery that a worker's result refers to. */
   private readonly deliveries = new Map<string, Delivery>();
-  /** Until when each worker certainly has its jobs. */
+  /** The earliest time at which each worker's lease may expire. */
   private readonly leases = new Map<string, number>();
-  /** Calls for jobs without an answer: what they got is not known here. */
+  /** Unanswered requests for jobs: the judge does not know which jobs they took. */
   private readonly unanswered = new Set<Call>();
   handedOut = 0;
-  /** Jobs that are dead although nobody gave them up, and dead letters, as far as they were audited. */
+  /** Counts of the audited jobs that ran out of retries, and of the audited dead letters. */
   usedUp = 0;
   letters = 0;
 
   /**
-   * `leaseMs`: the shortest that a lease takes by the leader's clock. `homeWasLost`: the group's home went
-   * on from an older state, after which jobs come again.
+   * `leaseMs`: the shortest duration of a lease, given the clock error. `homeWasLost`: the group's home
+   * was recovered from an older state, so jobs may be delivered again.
    */
   constructor(
     private readonly leaseMs: number,
@@ -144,7 +144,7 @@ export class WorkJudge {
       demand(!wasGivenUp, `${place} was given up, and is handed out to ${worker}`);
       const other = work.deliveries.find((one) => {
         if (one.worker === worker || one.outcome !== null || one.mayBeElsewhere) return false;
-        // An answer that was long on its way may bring what others have by now.
+        // A delayed answer may deliver a job that another worker has by now.
         const isFirst = one.job.delivery < job.delivery;
         return nowMs < (isFirst ? this.leaseOfJob(one) : this.leaseOf(worker));
       });
@@ -171,7 +171,7 @@ export class WorkJudge {
     return this.leases.get(worker) ?? -Infinity;
   }
 
-  /** A new leader knows whose a job is only when the worker has named it: other calls renew nothing. */
+  /** Under a new leader only a call that lists the job as held renews its lease. */
   private leaseOfJob({ worker, namedBy: { term, sentMs } }: Delivery): number {
     const isKnown = term !== null && term === this.termOfHome();
     return isKnown ? this.leaseOf(worker) : sentMs + this.leaseMs;
@@ -228,7 +228,7 @@ export class WorkJudge {
 
   /** The earliest time at which a job's last try may have failed; Infinity: it has tries left. */
   private usedUpMs(deliveries: readonly Delivery[]): number {
-    // Each call without an answer may have taken a try; they are in the order of their times.
+    // Each unanswered call may have used an attempt. They are sorted by time.
     const unseen = [...this.unanswered];
     const afterUnseen = (tries: number) => unseen[this.retries - tries]?.sentMs ?? Infinity;
     const ends = deliveries.map(({ job: { attempt }, outcome, wasInTime, askedMs, saidMs }) => {
@@ -239,14 +239,14 @@ export class WorkJudge {
     return Math.min(afterUnseen(0), ...ends);
   }
 
-  /** A delivery is one try more, unless the one before was given back. */
+  /** Each delivery raises the attempt by one, unless the previous one was released. */
   private auditTries(place: string, deliveries: readonly Delivery[]): void {
     const inOrder = deliveries.toSorted((left, right) => left.job.delivery - right.job.delivery);
     inOrder.forEach(({ job: { attempt }, atMs }, at) => {
       const before = at === 0 ? null : inOrder[at - 1];
       const wasReleased = before?.outcome === "release";
       const least = (before?.job.attempt ?? 0) + (wasReleased ? 0 : 1);
-      // What never arrived counts too.
+      // Deliveries whose answers were lost count too.
       const unseen = [...this.unanswered].filter(({ sentMs }) => sentMs < atMs).length;
       const most = (before?.job.attempt ?? 0) + (wasReleased && before!.wasInTime ? 0 : 1) + unseen;
       const holds = attempt >= least && attempt <= most;
