@@ -6,6 +6,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { askHome, homeOf } from "../client/homes.ts";
 import {
+  type Delivery,
   type Outcome,
   UNCHANGED_SETTINGS,
   type WorkAnswer,
@@ -29,12 +30,7 @@ const LEAST_WAIT_MS = 500;
 type Work = Pick<WorkRequest, "worker" | "results" | "turn" | "room" | "held" | "maxWaitMs">;
 
 /** One delivery of a job, as a client names it. */
-interface NamedJob {
-  readonly worker: string;
-  readonly lane: number;
-  readonly offset: number;
-  readonly delivery: number;
-}
+type NamedJob = Delivery & { readonly worker: string };
 
 export class Working {
   constructor(private readonly queue: Queue) {}

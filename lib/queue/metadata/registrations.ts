@@ -6,6 +6,7 @@
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
+import type { RegistrationAnswer } from "../protocol/mod.ts";
 import { command } from "./command.ts";
 import {
   forgetMethod,
@@ -117,21 +118,13 @@ export const forget = command({
   },
 });
 
-export interface UsedRegistration {
-  readonly partition: number | null;
-  /** Partitions that the topic had at the registration, and has now. */
-  readonly registeredPartitions: number;
-  readonly partitions: number;
-  readonly firstGroupId: string;
-}
-
 /** A registration as it is used for a topic; throws where it may not be. */
 export function registrationView(
   state: MetadataView,
   kind: RegistrationKind,
   id: number,
   topicName: string,
-): UsedRegistration {
+): RegistrationAnswer {
   const topic = existingTopic(state, `use ${kind} ${id}`, topicName);
   const found = (kind === "producer" ? state.producers : state.consumers).get(id);
   if (found === undefined || found.retired) throw unknownRegistration("use", kind, id);

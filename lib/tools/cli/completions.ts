@@ -21,7 +21,6 @@ export function completionScript(shell: Shell, commands: readonly Command[]): st
 interface Node {
   /** Names from below `trilog`, with spaces between; empty at the top. */
   readonly path: string;
-  readonly summary: string;
   readonly children: readonly Command[];
   readonly flags: readonly (readonly [name: string, flag: Flag])[];
   /** Words that the first positional may be. */
@@ -33,7 +32,6 @@ interface Node {
 function flatten(commands: readonly Command[]): Node[] {
   const nodes: Node[] = [{
     path: "",
-    summary: "",
     children: commands,
     flags: [["help", COMMON_FLAGS.help], ["version", COMMON_FLAGS.version]],
     choices: [],
@@ -45,7 +43,6 @@ function flatten(commands: readonly Command[]): Node[] {
     const flags = Object.entries<Flag>({ ...command.flags, ...COMMON_FLAGS });
     nodes.push({
       path,
-      summary: command.summary,
       children: command.subcommands ?? [],
       flags: flags.map(([name, flag]) => [flagName(name), flag] as const),
       choices: first?.[1].choices ?? [],

@@ -3,16 +3,22 @@
 import type { Client } from "../../queue/client/client.ts";
 import { groupPositions } from "../../queue/client/group_offsets.ts";
 import type { Route } from "../../queue/http/exchange.ts";
-import { describeGroupMethod } from "../../queue/protocol/mod.ts";
+import {
+  auditMethod,
+  describeGroupMethod,
+  historyMethod,
+  noSuchWork,
+} from "../../queue/protocol/mod.ts";
 import { Feed, type FeedOptions } from "./feed.ts";
 import { fileRoutes } from "./files.ts";
-import { historyRoute } from "./history.ts";
 import { searchRoute } from "./message_search.ts";
 import { messagesRoute } from "./messages.ts";
 import { operationsRoute } from "./operations.ts";
 import { queueGroups, raftRoute } from "./raft.ts";
 import { viewRoute } from "./route.ts";
-import { workRoute } from "./work.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { describeWork, oldestAtMs } from "../../queue/client/work_groups.ts";
+import { limits } from "../../base/limits.ts";
 
 export interface DashboardOptions extends FeedOptions {
   /** The Raft group of the managers. */
@@ -75,6 +81,52 @@ function groupRoute({ client, clock }: FeedOptions): Route {
         ...position,
         lost: lost.map((range) => ({ ...range })),
       })),
+    };
+  });
+}
+
+/** A work group as the dashboard shows it: its workers, and the state of its jobs by partition. */
+function workRoute({ client, clock }: FeedOptions): Route {
+  return viewRoute("work", async ({ parameters, mayReadLog }) => {
+    const group = parameters.text("group");
+    const work = await describeWork(client, group);
+    if (work === null) throw noSuchWork(group);
+    // The homes have answered this server, which may see all.
+    const hidden = work.lanes.find(({ topic }) => !mayReadLog(topic));
+    if (hidden !== undefined) {
+      const state = `you have no right consume for ${hidden.topic}`;
+      throw new TrilogError("not_authorized", `Cannot show work group ${group}: ${state}`);
+    }
+    const nowMs = clock.wallMs();
+    return {
+      oldestAtMs: await oldestAtMs(client, work),
+      workers: work.workers.map(({ oldestMs, lastHeardMs, ...worker }) => ({
+        ...worker,
+        sinceMs: worker.jobs === 0 ? null : nowMs - oldestMs,
+        heardMs: nowMs - lastHeardMs,
+      })),
+      lanes: work.lanes.map((lane) => ({ ...lane })),
+    };
+  });
+}
+
+/** The last day, for the timeline. `after`: the stamp of the newest moment that the page has. */
+function historyRoute({ managers: own, clock }: Pick<Client, "managers" | "clock">): Route {
+  return viewRoute("history", async ({ parameters, managers, leftMs }) => {
+    const afterMs = parameters.optionalWhole("after") ?? 0;
+    const { moments } = await own.request(historyMethod, { afterMs }, leftMs());
+    const oldestMs = Math.max(afterMs, clock.wallMs() - limits.historyMs);
+    // The managers judge by the rights of whoever looks at the page.
+    const acts = await managers.request(auditMethod, { consistency: "stale" }, leftMs()).then(
+      ({ entries }) => entries.filter(({ timeMs }) => timeMs > oldestMs),
+      (thrown) => {
+        if (toTrilogError(thrown).code === "not_authorized") return null;
+        throw thrown;
+      },
+    );
+    return {
+      moments: moments.map(({ timeMs, seen }) => ({ timeMs, ...JSON.parse(seen) })),
+      acts: acts?.map((act) => ({ ...act })) ?? null,
     };
   });
 }

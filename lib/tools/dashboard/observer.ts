@@ -3,8 +3,8 @@
  * observer is used while a page is open, and another one the next time.
  */
 
+import { Chores } from "../../base/chores.ts";
 import type { Clock } from "../../base/clock.ts";
-import { toTrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { raftGroup } from "../../queue/broker/hosting_notes.ts";
 import type { Client } from "../../queue/client/client.ts";
@@ -58,7 +58,7 @@ export interface ObserverOptions {
 
 export class Observer {
   private lookedMs = -Infinity;
-  private looking = false;
+  private readonly looking: Chores;
   /** A server has answered, or failed to, since {@link news} was last asked for. */
   private hasNews = false;
 
@@ -79,17 +79,16 @@ export class Observer {
   private readonly ends = new Map<string, { readonly atMs: number; readonly offset: number }>();
   private readonly rates = new Map<string, number>();
 
-  constructor(private readonly options: ObserverOptions) {}
+  constructor(private readonly options: ObserverOptions) {
+    this.looking = new Chores(options.logger, "the dashboard has no news");
+  }
 
   /** Begins another look where it is time for one. */
   look(): void {
-    const { clock, logger } = this.options;
-    if (this.looking || clock.monotonicMs() - this.lookedMs < LOOK_MS) return;
+    const { clock } = this.options;
+    if (this.looking.isBusy() || clock.monotonicMs() - this.lookedMs < LOOK_MS) return;
     this.lookedMs = clock.monotonicMs();
-    this.looking = true;
-    void this.lookAtManagers().catch((thrown) =>
-      logger.debug("the dashboard has no news", { reason: toTrilogError(thrown).message })
-    ).then(() => this.looking = false);
+    this.looking.begin(() => this.lookAtManagers());
     const { managers, brokers } = this.status ?? { managers: [], brokers: [] };
     for (const server of [...managers, ...brokers]) void this.lookAt(server);
   }

@@ -6,6 +6,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import type { ManagerRequests } from "../../queue/access/delegation.ts";
 import type { Client } from "../../queue/client/client.ts";
+import type { TopicPartition } from "../../queue/client/consumer_options.ts";
 import { resetGroup } from "../../queue/client/group_offsets.ts";
 import type { Exchange, Route } from "../../queue/http/exchange.ts";
 import { success } from "../../queue/http/message.ts";
@@ -65,10 +66,7 @@ const OPERATIONS: Readonly<Record<string, (asked: Asked) => Operation | Promise<
     return {
       command: `trilog cluster drain ${broker}`,
       ...await drainEffect(asked.client, broker, asked.leftMs()),
-      run: async (leftMs) => {
-        await setDraining(asked, broker, true, leftMs);
-        return `${broker} is being emptied`;
-      },
+      run: setDraining(asked, broker, true),
     };
   },
   cancel_drain(asked) {
@@ -76,10 +74,7 @@ const OPERATIONS: Readonly<Record<string, (asked: Asked) => Operation | Promise<
     return {
       command: `trilog cluster drain ${broker} --cancel`,
       effect: `${broker} keeps its replicas and gets new ones again.`,
-      run: async (leftMs) => {
-        await setDraining(asked, broker, false, leftMs);
-        return `${broker} is in use again`;
-      },
+      run: setDraining(asked, broker, false),
     };
   },
   rebalance: ({ managers }) => ({
@@ -130,32 +125,25 @@ const OPERATIONS: Readonly<Record<string, (asked: Asked) => Operation | Promise<
   },
 };
 
-async function setDraining(
-  { managers, requestId }: Asked,
-  broker: string,
-  draining: boolean,
-  leftMs: number,
-): Promise<void> {
-  await managers.request(drainBrokerMethod, { requestId, broker, draining }, leftMs);
+function setDraining({ managers, requestId }: Asked, broker: string, draining: boolean) {
+  return async (leftMs: number) => {
+    await managers.request(drainBrokerMethod, { requestId, broker, draining }, leftMs);
+    return `${broker} is ${draining ? "being emptied" : "in use again"}`;
+  };
 }
 
-interface Place {
-  readonly topic: string;
-  readonly partition: number;
-}
-
-function placeOf({ parameters }: Asked): Place {
+function placeOf({ parameters }: Asked): TopicPartition {
   return { topic: parameters.text("topic"), partition: parameters.whole("partition") };
 }
 
-function labelOf({ topic, partition }: Place): string {
+function labelOf({ topic, partition }: TopicPartition): string {
   return `${topic}/${partition}`;
 }
 
 /** Places a partition on these brokers, the leader first. */
 function moveTo(
   { managers, requestId }: Asked,
-  place: Place,
+  place: TopicPartition,
   brokers: readonly string[],
   { effect, done }: { readonly effect: string; readonly done: string },
 ): Operation {
@@ -172,7 +160,7 @@ function moveTo(
 /** The brokers of a partition, with the one that is to lead first. */
 async function replicasLedBy(
   client: Client,
-  { topic, partition }: Place,
+  { topic, partition }: TopicPartition,
   broker: string,
   leftMs: number,
 ): Promise<readonly string[]> {
