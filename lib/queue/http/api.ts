@@ -4,7 +4,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { clusterRoutes, topicRoutes } from "./cluster.ts";
+import { clusterRoutes } from "./cluster.ts";
 import { Consuming } from "./consuming.ts";
 import type { Queue } from "./exchange.ts";
 import { success } from "./message.ts";
@@ -13,6 +13,7 @@ import { Producing } from "./producing.ts";
 import { namesIn, REFERENCE } from "./reference.ts";
 import { HttpRouter, type HttpRouterOptions } from "./router.ts";
 import { streamRoute } from "./streaming.ts";
+import { topicRoutes } from "./topics.ts";
 import { Working } from "./working.ts";
 
 type OwnOptions = "name" | "clock" | "newIdentity" | "routes";

@@ -1,15 +1,12 @@
-/** Routes about the servers and the topics of the cluster. */
+/** Routes about the servers of the cluster. */
 
 import {
   type BrokerStatus,
   type ClusterStatus,
   clusterStatusMethod,
-  createTopicMethod,
-  deleteTopicMethod,
   drainBrokerMethod,
   HOMES_TOPIC,
   type ManagerStatus,
-  metadataMethod,
   removeBrokerMethod,
 } from "../protocol/mod.ts";
 import type { Exchange, Queue, Route } from "./exchange.ts";
@@ -102,42 +99,4 @@ function managerFields({ id, address, role, behind, lastHeardMs }: ManagerStatus
     last_heartbeat_ms: writer ? 0 : lastHeardMs,
     entries_behind: writer ? 0 : behind,
   };
-}
-
-export function topicRoutes(queue: Queue): Route[] {
-  return [
-    {
-      method: "POST",
-      path: "/topics",
-      async run({ parameters, managers, leftMs }) {
-        const name = parameters.text("name", "topic_name");
-        const partitions = parameters.optionalWhole("number_of_partitions") ?? 1;
-        const settings = { retentionBytes: 0, retentionMs: 0 };
-        const request = { requestId: queue.newRequestId(), name, partitions, settings };
-        await managers.request(createTopicMethod, request, leftMs());
-        return success({ message: `Topic ${name} created with ${partitions} partition(s)` });
-      },
-    },
-    {
-      method: "GET",
-      path: "/topics",
-      costly: true,
-      async run({ parameters, leftMs }) {
-        const consistency = parameters.flag("stale") ? "stale" : "linearizable";
-        const request = { topics: null, consistency } as const;
-        const { topics } = await queue.managers.request(metadataMethod, request, leftMs());
-        return success({ topics: topics.map(({ name }) => name) });
-      },
-    },
-    {
-      method: "DELETE",
-      path: "/topics",
-      async run({ parameters, managers, leftMs }) {
-        const name = parameters.text("name", "topic_name");
-        const request = { requestId: queue.newRequestId(), name };
-        await managers.request(deleteTopicMethod, request, leftMs());
-        return success({ message: `Topic ${name} deleted with all its messages` });
-      },
-    },
-  ];
 }
