@@ -37,15 +37,11 @@ Deno.test("what is produced to the leader is fetched with its offsets, on all re
   assertEquals(batches.map((batch) => readBatchHeader(batch).leaderEpoch), [term, term]);
   assertEquals([startOffset, endOffset], [0, 5]);
   assertEquals(await cluster.messages("b2", 1), ["1:m1", "2:m0", "3:m1", "4:m2"]);
-  await cluster.until(
-    "followers apply it",
-    () => ["b1", "b3"].every((name) => cluster.partition(name)!.machine.endOffset === 5),
-  );
+  await cluster.level(5, "b1", "b3");
 });
 
 Deno.test("requests to the wrong broker, epoch or group are refused, with the leader's address", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3);
   await cluster.until(
     "b3 knows the leader",
     () => cluster.partition("b3")!.replica.leaderAddress() ?? null,
@@ -59,8 +55,7 @@ Deno.test("requests to the wrong broker, epoch or group are refused, with the le
 });
 
 Deno.test("requests that name no epoch reach no replica of one that was given up", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   const { broker } = cluster.get("b1");
   const { topic, partition } = cluster.partition("b1")!;
   assertEquals(broker.served(topic, partition)?.epoch, 1);
@@ -71,8 +66,7 @@ Deno.test("requests that name no epoch reach no replica of one that was given up
 });
 
 Deno.test("duplicates get the first answer, gaps and broken batches are refused", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   await cluster.produce("b1", batchOf(4));
   assertEquals((await cluster.produce("b1", sentBy(7, 0, 2))).baseOffset, 4);
   const repeated = await cluster.produce("b1", sentBy(7, 0, 2));
@@ -87,8 +81,7 @@ Deno.test("duplicates get the first answer, gaps and broken batches are refused"
 });
 
 Deno.test("the leader alone can acknowledge, before anything is durable or has an offset", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   const ask = (batch: Uint8Array) =>
     cluster.call("b1", produceMethod, { ...TARGET, batch, acks: "leader" as const });
   const { disk } = cluster.get("b1");
@@ -96,30 +89,26 @@ Deno.test("the leader alone can acknowledge, before anything is durable or has a
   assertEquals(await ask(batchOf(50)), { baseOffset: null, timeMs: 0, duplicate: false });
   assertEquals(await cluster.messages("b1"), []);
   disk.full = false;
-  await cluster.until("it is there", () => cluster.partition("b1")!.machine.endOffset === 50);
+  await cluster.level(50, "b1");
   assertEquals(await codeOf(ask(sentBy(7, 0))), "invalid_argument");
 });
 
 Deno.test("a leader deletes the offsets of groups that the managers deleted", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   const claim = (group: string, generation: number) =>
     cluster.call("b1", claimMethod, { ...TARGET, group, born: 1, generation, member: "x" });
   await claim("gone", 3);
   await claim("made-again", 8);
   await claim("kept", 4);
   cluster.managers.deletedGroups.set("gone", 7).set("made-again", 7);
-  await cluster.until("the offsets are gone", () => {
-    const left = [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
-    return left.length === 2;
-  });
-  const left = [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
-  assertEquals(left, [["made-again", 8], ["kept", 4]]);
+  const left =
+    () => [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
+  await cluster.until("the offsets are gone", () => left().length === 2);
+  assertEquals(left(), [["made-again", 8], ["kept", 4]]);
 });
 
 Deno.test("attack: a generation that no clean-up can name fences a group for good", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   const claimant = { ...TARGET, group: "readers", born: 1, generation: Number.MAX_SAFE_INTEGER };
   const offset = { offset: 0, metadata: null, leaderEpoch: null, member: "" };
   const codes = [
@@ -131,8 +120,7 @@ Deno.test("attack: a generation that no clean-up can name fences a group for goo
 });
 
 Deno.test("commits and refused batches between the messages leave no gap for consumers", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   const member = { ...TARGET, group: "readers", generation: 1, member: "x" };
   assertEquals((await cluster.call("b1", claimMethod, { ...member, born: 0 })).offset, null);
   await cluster.produce("b1", batchOf(2));
@@ -154,8 +142,7 @@ Deno.test("commits and refused batches between the messages leave no gap for con
 });
 
 Deno.test("a fetch is held to its size, but always brings one batch", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   for (let batch = 0; batch < 5; batch += 1) await cluster.produce("b1", batchOf(10));
   const { length } = batchOf(10);
   const counts = async (maxBytes: number) =>
@@ -167,8 +154,7 @@ Deno.test("a fetch is held to its size, but always brings one batch", async () =
 });
 
 Deno.test("offsets outside the partition are refused, and the end is an empty answer", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   await cluster.produce("b1", batchOf(3));
   assertEquals((await cluster.fetch("b1", 3)).batches, []);
   const refusal = await cluster.fetch("b1", 4).then(() => null, toTrilogError);
@@ -177,8 +163,7 @@ Deno.test("offsets outside the partition are refused, and the end is an empty an
 });
 
 Deno.test("a fetch at the end waits for a message, for enough of them, or until its time", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   const startMs = cluster.clock.monotonicMs();
   assertEquals((await cluster.fetch("b1", 0, { maxWaitMs: 60 })).batches, []);
   assert(cluster.clock.monotonicMs() - startMs >= 55);
@@ -198,8 +183,7 @@ Deno.test("a fetch at the end waits for a message, for enough of them, or until 
 });
 
 Deno.test("attack: fetches that wait for more than there is fill the memory of a broker", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   const builder = new BatchBuilder();
   builder.add(null, new Uint8Array(limits.messageBytes - 1), 1_000);
   const batch = builder.finish();
@@ -214,8 +198,7 @@ Deno.test("attack: fetches that wait for more than there is fill the memory of a
 });
 
 Deno.test("a waiting fetch fails at once when the leader changes", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3);
   const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: LONG_MS }));
   const { broker } = cluster.get("b1");
   await cluster.until("it waits", () => broker["fetching"].waiting === 1);
@@ -233,8 +216,7 @@ Deno.test("a waiting fetch fails at once when the leader changes", async () => {
 });
 
 Deno.test("a waiting fetch fails at once when its partition is deleted", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   const waiting = codeOf(cluster.fetch("b1", 0, { maxWaitMs: LONG_MS }));
   const { broker } = cluster.get("b1");
   await cluster.until("it waits", () => broker["fetching"].waiting === 1);
@@ -246,16 +228,14 @@ Deno.test("a waiting fetch fails at once when its partition is deleted", async (
 });
 
 Deno.test("a reader of a broker that is stopping is to ask another one", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   await cluster.produce("b1", batchOf(1));
   cluster.get("b1").broker.process.host.stop();
   assertEquals(await codeOf(cluster.fetch("b1", 0, { isolation: "committed" })), "shutting_down");
 });
 
 Deno.test("offsets are found by place and by time", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   const at = async (where: "earliest" | "latest" | "time", timeMs = 0) =>
     (await cluster.call("b1", listOffsetsMethod, { ...TARGET, at: where, timeMs })).offset;
   assertEquals([await at("earliest"), await at("latest"), await at("time", 5)], [0, 0, 0]);
@@ -269,8 +249,7 @@ Deno.test("offsets are found by place and by time", async () => {
 });
 
 Deno.test("attack 9: invented groups, generations and HTTP consumers do not fill a partition", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   cluster.managers.nextGeneration = 100;
   cluster.managers.registeredConsumers = 10;
   const claim = (group: string, generation: number) =>
@@ -282,13 +261,10 @@ Deno.test("attack 9: invented groups, generations and HTTP consumers do not fill
     await cluster.call("b1", dequeueMethod, { ...TARGET, consumer, requestId: "r", turn: 0 });
   }
   const { machine } = cluster.partition("b1")!;
-  await cluster.until("the inventions are gone", () => {
-    const left = [...machine.positionsLeft?.groups.generations() ?? []].length +
-      [...machine.positionsLeft?.consumers.ids() ?? []].length;
-    return left === 2;
-  });
-  assertEquals([...machine.positionsLeft?.groups.generations() ?? []], [["real", 99]]);
-  assertEquals([...machine.positionsLeft?.consumers.ids() ?? []], [3]);
+  const groups = () => [...machine.positionsLeft?.groups.generations() ?? []];
+  const consumers = () => [...machine.positionsLeft?.consumers.ids() ?? []];
+  await cluster.until("the inventions are gone", () => groups().length + consumers().length === 2);
+  assertEquals([groups(), consumers()], [[["real", 99]], [3]]);
   assertEquals((await claim("fenced-off", 98)).offset, null);
 });
 

@@ -341,6 +341,13 @@ export class TestBrokers {
     return cluster;
   }
 
+  /** The same, with a partition `g` on all of them that `b1` leads. */
+  static async hosting(count: number, segmentBytes?: number): Promise<TestBrokers> {
+    const cluster = await TestBrokers.start(count, segmentBytes);
+    await cluster.host(...cluster.running.keys());
+    return cluster;
+  }
+
   /** As `eventually`, on the brokers' time. */
   until<T>(what: string, attempt: Attempt<T>): Promise<T> {
     const time = { nowMs: () => this.clock.monotonicMs(), sleep: (ms: number) => this.run(ms) };
@@ -432,6 +439,12 @@ export class TestBrokers {
       const leaders = this.leaders(groupId);
       return leaders.length === 1 && leaders[0] === by ? true : null;
     });
+  }
+
+  /** Waits until the replicas of `g` on these brokers end at this offset. */
+  async level(endOffset: number, ...names: string[]): Promise<void> {
+    const has = (name: string) => this.partition(name)?.machine.endOffset === endOffset;
+    await this.until(`${names} have everything`, () => names.every(has));
   }
 
   /** One partition `g` with replicas on these brokers, led by the first. */

@@ -2,7 +2,6 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import { Fetching } from "../../../lib/queue/broker/fetching.ts";
 import { produce } from "../../../lib/queue/broker/producing.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
@@ -50,22 +49,15 @@ Deno.test("a leader that was deposed while it slept answers no linearizable fetc
 Deno.test("attack: hundreds of short requests at once fill the memory with messages", async () => {
   const world = new PartitionWorld();
   for (let at = 0; at < 20; at += 1) world.append(1_000);
-  const fetching = new Fetching(systemClock);
-  const wanted = { groupId: "g", epoch: 1, offset: 0, maxBytes: 2 ** 30, minBytes: 1 };
-  const request = { ...wanted, maxWaitMs: 0, isolation: "committed" } as const;
-  const { signal } = new AbortController();
-  const fetch = () => fetching.fetch(world.partition, request, () => signal);
   let answered = 0;
   const answers = Array.from({ length: 100 }, async () => {
-    assertEquals((await fetch()).batches.length, 15);
+    assertEquals((await world.fetch(0, 2 ** 30)).batches.length, 15);
     answered += 1;
   });
   for (let round = 0; round < 20; round += 1) await Promise.resolve();
   assert(answered < 12, `${answered} answers of 4 MiB in one turn`);
   await Promise.all(answers);
-  const gone = Array.from({ length: 20 }, () => {
-    return fetching.fetch(world.partition, request, () => AbortSignal.abort());
-  });
+  const gone = Array.from({ length: 20 }, () => world.fetch(0, 2 ** 30, AbortSignal.abort()));
   const codes = (await Promise.allSettled(gone)).filter(({ status }) => status === "rejected");
   assert(codes.length > 5, "nothing is read for callers that have gone");
 });
@@ -74,10 +66,7 @@ Deno.test("nothing is fetched only where there is nothing, not where a full disk
   const world = new PartitionWorld();
   for (let at = 0; at < 3; at += 1) world.append(1_000);
   const fetch = async (offset: number) => {
-    const wanted = { groupId: "g", epoch: 1, offset, maxBytes: 1, minBytes: 1, maxWaitMs: 0 };
-    const request = { ...wanted, isolation: "committed" } as const;
-    const { signal } = new AbortController();
-    const fetched = await new Fetching(systemClock).fetch(world.partition, request, () => signal);
+    const fetched = await world.fetch(offset, 1);
     return [fetched.batches.length, fetched.endOffset];
   };
   world.writtenTo = 3;
@@ -93,12 +82,6 @@ Deno.test("messages before those that have rotted are fetched while these are re
   const world = new PartitionWorld();
   for (let at = 0; at < 4; at += 1) world.append(1_000);
   world.rottenFrom = 3;
-  const fetch = (offset: number) => {
-    const wanted = { groupId: "g", epoch: 1, offset, maxBytes: 2 ** 30, minBytes: 1, maxWaitMs: 0 };
-    const request = { ...wanted, isolation: "committed" } as const;
-    const { signal } = new AbortController();
-    return new Fetching(systemClock).fetch(world.partition, request, () => signal);
-  };
-  assertEquals((await fetch(0)).batches.length, 2);
-  await rejectsWith("unavailable", () => fetch(2));
+  assertEquals((await world.fetch(0, 2 ** 30)).batches.length, 2);
+  await rejectsWith("unavailable", () => world.fetch(2, 2 ** 30));
 });

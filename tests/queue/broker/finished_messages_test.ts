@@ -13,7 +13,7 @@ import {
   type PositionCommand,
 } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { Applier, batchOf } from "../partition/support.ts";
+import { Applier, batchOf, keeping } from "../partition/support.ts";
 
 /** Batches of five messages, each in a segment of its own; gives the entries that the log is trimmed to. */
 async function trimsWith(finished: () => Promise<number | null>): Promise<number[]> {
@@ -69,10 +69,8 @@ Deno.test("groups and consumers that have come to the topic hold back each of it
   }
   const finished = () => ["p/1/0", "p/1/1", "p/11/0"].map((id) => machine.finishedIn(id));
   assertEquals(finished(), [null, null, null]);
-  const offsetOf = (groupId: string, offset: number) => {
-    const claimant = { group: "mail", generation: 2, member: "m", metadata: "", leaderEpoch: null };
-    change(groupId, { kind: "keep_offset", ...claimant, born: 1, offset });
-  };
+  const offsetOf = (groupId: string, offset: number) =>
+    change(groupId, keeping("mail", offset, { born: 1, generation: 2, metadata: "" }));
   offsetOf("p/1/0", 7);
   assertEquals(finished(), [7, 0, null]);
   offsetOf("p/1/1", 9);

@@ -2,29 +2,24 @@ import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { HeartbeatLists } from "../../../lib/queue/broker/heartbeat_lists.ts";
 import { Heartbeats } from "../../../lib/queue/metadata/heartbeats.ts";
+import { hostedReplica, led } from "../metadata/fixture.ts";
 
 const hosted = (groupId: string, quarantined = false) => ({
-  groupId,
-  epoch: 1,
+  ...hostedReplica(groupId),
   quarantined,
-  repairing: false,
-});
-const led = (groupId: string, endOffset: number) => ({
-  groupId,
-  epoch: 1,
-  term: 1,
-  membershipIndex: 1,
-  voters: ["r1", "r2"],
-  startOffset: 0,
-  endOffset,
-  sizeBytes: 0,
 });
 
 Deno.test("a heartbeat lists only what has changed since the one before", () => {
   const lists = new HeartbeatLists(7);
-  const first = lists.next({ led: [led("a", 1)], hosted: [hosted("a"), hosted("b")] });
+  const first = lists.next({
+    led: [led({ groupId: "a", endOffset: 1 })],
+    hosted: [hosted("a"), hosted("b")],
+  });
   assertEquals([first.led.length, first.hosted.length, first.news?.after], [1, 2, 0]);
-  const second = lists.next({ led: [led("a", 1)], hosted: [hosted("a"), hosted("b", true)] });
+  const second = lists.next({
+    led: [led({ groupId: "a", endOffset: 1 })],
+    hosted: [hosted("a"), hosted("b", true)],
+  });
   assertEquals(second, {
     led: [],
     hosted: [hosted("b", true)],
@@ -48,7 +43,9 @@ Deno.test("managers know what a broker has, though heartbeats get lost, repeated
       if (random.chance(0.03)) heartbeats.reset();
       if (random.chance(0.03)) lists = new HeartbeatLists(run * 1_000 + beat * 10);
       const now = {
-        led: groups.filter(() => random.chance(0.5)).map((id) => led(id, random.below(3))),
+        led: groups.filter(() => random.chance(0.5)).map((groupId) =>
+          led({ groupId, endOffset: random.below(3) })
+        ),
         hosted: groups.filter(() => random.chance(0.9)).map((id) => hosted(id)),
       };
       const sent = { assignmentVersion: 1, commitMs: null, ...lists.next(now) };

@@ -69,6 +69,11 @@ function open(disk: JournalDisk, name = "b1", replicaId = "r1"): Opened {
   return { disk, identity, hosting: openWith(disk, identity) };
 }
 
+/** The same for a disk with these files. */
+function openImage(image: Image): Opened {
+  return open(new JournalDisk(image));
+}
+
 function openWith(disk: JournalDisk, identity: HostingOptions["identity"]): Hosting {
   const host = new Host({
     self: identity.replicaId,
@@ -176,7 +181,7 @@ async function crashEverywhere(
       const faults = verifyDirectory(after.disk).filter(({ harmless }) => !harmless);
       assertEquals(faults, [], "what a start leaves is sound");
       // A second start finds the same.
-      assertEquals(stateOf(open(new JournalDisk(after.disk.image())), "g"), state);
+      assertEquals(stateOf(openImage(after.disk.image()), "g"), state);
     }
   }
   return seen;
@@ -194,6 +199,12 @@ async function directoryWith(
 }
 
 const rotten = new TrilogError("corrupt", "Cannot trust it: a test says so");
+
+/** Copies a log for the next epoch; `meanwhile` happens in its pauses. */
+function copying(meanwhile = () => {}): Parameters<Hosting["succeed"]>[2] {
+  const pause = () => Promise.resolve(meanwhile());
+  return (from, to) => copyLog(from, to, { membership: founders, term: 1, commands: [], pause });
+}
 
 Deno.test("a creation that a crash cuts short leaves nothing, or a replica that is blank", async () => {
   const seen = await crashEverywhere(await directoryWith(), async (opened, allow) => {
@@ -215,11 +226,7 @@ Deno.test("what a replica acknowledged is there after every crash, or the replic
 });
 
 Deno.test("a replica that a killed process fenced stays fenced after a later power loss", async () => {
-  const opened = open(
-    new JournalDisk(
-      await directoryWith(createUsed),
-    ),
-  );
+  const opened = openImage(await directoryWith(createUsed));
   const { disk, hosting } = opened;
   const sync = disk.syncDirectory.bind(disk);
   disk.syncDirectory = (path) => disk.failIf(true, "sync", path);
@@ -269,40 +276,22 @@ Deno.test("the next epoch's copy counts from one moment on", async () => {
   const seen = await crashEverywhere(used, async ({ hosting }, allow) => {
     allow("epoch 1 last 5", "epoch 2 last 5");
     const next = beginning("g", { epoch: 2 });
-    await hosting.succeed(hosting.get("g")!, next, (from, to) =>
-      copyLog(from, to, {
-        membership: founders,
-        term: 1,
-        commands: [],
-        pause: () => Promise.resolve(),
-      }));
+    await hosting.succeed(hosting.get("g")!, next, copying());
     allow("epoch 2 last 5");
   });
   assertEquals([...seen].sort(), ["epoch 1 last 5", "epoch 2 last 5"]);
 });
 
 Deno.test("a topic that is deleted while its log is copied for the next epoch stays deleted", async () => {
-  const opened = open(new JournalDisk(await directoryWith()));
+  const opened = openImage(await directoryWith());
   const { hosting } = opened;
   await createUsed(opened);
-  const succession = hosting.succeed(
-    hosting.get("g")!,
-    beginning("g", { epoch: 2 }),
-    (from, to) =>
-      copyLog(from, to, {
-        membership: founders,
-        term: 1,
-        commands: [],
-        pause: () => {
-          hosting.delete(hosting.get("g")!);
-          return Promise.resolve();
-        },
-      }),
-  );
+  const copy = copying(() => hosting.delete(hosting.get("g")!));
+  const succession = hosting.succeed(hosting.get("g")!, beginning("g", { epoch: 2 }), copy);
   const error = await assertRejects(() => succession, TrilogError);
   assertEquals(error.message, "Cannot copy the log of g: its replica was removed meanwhile");
   assertEquals(stateOf(opened, "g"), "none");
-  assertEquals(stateOf(open(new JournalDisk(opened.disk.image())), "g"), "none");
+  assertEquals(stateOf(openImage(opened.disk.image()), "g"), "none");
 });
 
 /** The image without the files for which `gone` holds. */
@@ -326,7 +315,7 @@ Deno.test("a named group whose directory, log or notes are gone is fenced, at ev
     for (const start of [1, 2, 3]) {
       assertEquals(stateOf(opened, "g"), "quarantined", `${what}, start ${start}`);
       assertEquals(stateOf(opened, "other"), "epoch 1 last 3");
-      opened = open(new JournalDisk(opened.disk.image()));
+      opened = openImage(opened.disk.image());
     }
   }
   const all = open(new JournalDisk(without(used, (path) => path.startsWith("groups/"))));
@@ -356,7 +345,7 @@ Deno.test("another replica's directory is set aside, and the group that was ther
 });
 
 Deno.test("files of a removed replica that are put back are set aside", async () => {
-  const opened = open(new JournalDisk(await directoryWith()));
+  const opened = openImage(await directoryWith());
   await createUsed(opened);
   const copy = [...opened.disk.image()].filter(([path]) => path.startsWith("groups/00000002/"));
   opened.hosting.delete(opened.hosting.get("g")!);
@@ -366,10 +355,10 @@ Deno.test("files of a removed replica that are put back are set aside", async ()
 });
 
 Deno.test("a replica that the managers have recorded and that is gone is held as fenced", async () => {
-  const opened = open(new JournalDisk(await directoryWith()));
+  const opened = openImage(await directoryWith());
   const lost = { groupId: "g", epoch: 1, topic: "logs", partition: 0 };
   opened.hosting.recordLost(lost);
-  assertEquals(stateOf(open(new JournalDisk(opened.disk.image())), "g"), "quarantined");
+  assertEquals(stateOf(openImage(opened.disk.image()), "g"), "quarantined");
 });
 
 Deno.test("a directory of format version 1 names its groups at its first start", async () => {
@@ -385,7 +374,7 @@ Deno.test("a directory of format version 1 names its groups at its first start",
   const termOf = ({ hosting }: Opened) => hosting.get("g")!.partition!.replica.status().term;
   const term = termOf(opened);
   assert(isFirstTerm(1, term));
-  assertEquals(termOf(open(new JournalDisk(opened.disk.image()))), term);
+  assertEquals(termOf(openImage(opened.disk.image())), term);
 });
 
 Deno.test("notes of another replica or group do not pass for lost ones", async () => {
@@ -406,7 +395,7 @@ Deno.test("notes of another replica or group do not pass for lost ones", async (
 });
 
 Deno.test("a start on a full disk that cannot name what it found goes on", async () => {
-  const opened = open(new JournalDisk(await directoryWith()));
+  const opened = openImage(await directoryWith());
   await createUsed(opened);
   const named = opened.identity.groups;
   opened.hosting.delete(opened.hosting.get("g")!);
@@ -428,7 +417,7 @@ Deno.test("a start on a full disk that cannot name what it found goes on", async
 });
 
 Deno.test("a replica that is removed to make room on a full disk is named no more", async () => {
-  const made = open(new JournalDisk(await directoryWith()));
+  const made = openImage(await directoryWith());
   await createUsed(made);
   const disk = new JournalDisk(made.disk.image());
   const identity = openDataDirectory(disk, { name: "b1", newReplicaId: () => "r1" });

@@ -22,13 +22,6 @@ async function settled(cluster: TestBrokers, ...names: string[]): Promise<void> 
   );
 }
 
-async function level(cluster: TestBrokers, endOffset: number, ...names: string[]): Promise<void> {
-  await cluster.until(
-    `${names} have everything`,
-    () => names.every((name) => cluster.partition(name)?.machine.endOffset === endOffset),
-  );
-}
-
 /** Changes one byte of the oldest segment file of a replica, where entries are. */
 function rot(cluster: TestBrokers, name: string, directory: string): void {
   const root = join(cluster.directory(name), directory);
@@ -51,8 +44,7 @@ function isServed(partition: ServedPartition): boolean {
 }
 
 Deno.test("a killed leader's partition goes on, and moves back when it has caught up", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3);
   await cluster.deliver(sentBy(7, 0));
   await cluster.kill("b1");
   assertEquals(await cluster.deliver(sentBy(7, 1)), 1);
@@ -63,8 +55,7 @@ Deno.test("a killed leader's partition goes on, and moves back when it has caugh
 });
 
 Deno.test("all brokers killed and started without managers elect, and have everything", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3);
   for (let batch = 0; batch < 10; batch += 1) await cluster.deliver(sentBy(7, batch));
   const names = ["b1", "b2", "b3"];
   const listen = names.map((name) => cluster.get(name).broker.address);
@@ -85,7 +76,7 @@ Deno.test("a moved partition is removed from its old broker only with a tombston
   managers.want("g", { founders, replicas: cluster.ids("b4", "b2", "b3") });
   await settled(cluster, "b2", "b3", "b4");
   await cluster.led("b4");
-  await level(cluster, 5, "b4");
+  await cluster.level(5, "b4");
   assertEquals(cluster.hosted("b1")?.notes.state, "open");
   const directory = join(cluster.directory("b1"), cluster.hosted("b1")!.directory);
   managers.bury("g", cluster.id("b1"));
@@ -146,8 +137,7 @@ Deno.test("a tombstone of an earlier epoch, or older than the replica, removes n
 });
 
 Deno.test("a wiped broker returns as another one and takes its own place as a learner", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3);
   await cluster.deliver(batchOf(5));
   const founders = cluster.ids("b1", "b2", "b3");
   const old = cluster.id("b3");
@@ -158,7 +148,7 @@ Deno.test("a wiped broker returns as another one and takes its own place as a le
   assert(cluster.id("b3") !== old);
   cluster.managers.want("g", { founders, replicas: cluster.ids("b1", "b2", "b3") });
   await settled(cluster, "b1", "b2", "b3");
-  await level(cluster, 5, "b3");
+  await cluster.level(5, "b3");
   const { directory } = cluster.get("b1").broker.process;
   assertEquals(directory.peerRecord(old).superseded, true);
 });
@@ -173,8 +163,7 @@ Deno.test("a broker whose name another one has taken ends", async () => {
 });
 
 Deno.test("a removed broker that meets another one before a manager learns the same", async () => {
-  await using cluster = await TestBrokers.start(2);
-  await cluster.host("b1", "b2");
+  await using cluster = await TestBrokers.hosting(2);
   const [removed, { address }] = [cluster.id("b2"), cluster.get("b2").broker];
   await cluster.kill("b2");
   cluster.managers.registered.delete(removed);
@@ -259,8 +248,7 @@ Deno.test("messages go when they are too old on all replicas, though nothing is 
 });
 
 Deno.test("a full disk refuses messages, goes on serving them, and resumes by itself", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   await cluster.produce("b1", batchOf(50));
   const { disk } = cluster.get("b1");
   disk.full = true;
@@ -280,8 +268,7 @@ Deno.test("a full disk refuses messages, goes on serving them, and resumes by it
 });
 
 Deno.test("where every disk is full the leader stays and serves; where one is, another leads", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3);
   await cluster.deliver(sentBy(7, 0, 50));
   const disks = ["b1", "b2", "b3"].map((name) => cluster.get(name).disk);
   for (const disk of disks) disk.full = true;
@@ -308,13 +295,12 @@ Deno.test("where every disk is full the leader stays and serves; where one is, a
 });
 
 Deno.test("a replica that has rotted is fenced, and is rebuilt without its old life", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3);
   const others = cluster.ids("b1", "b2", "b3");
   cluster.managers.want("sound", { founders: others, replicas: others });
   await cluster.led("b1", "sound");
   for (let batch = 0; batch < 20; batch += 1) await cluster.deliver(sentBy(7, batch * 50, 50));
-  await level(cluster, 1_000, "b2");
+  await cluster.level(1_000, "b2");
   const { directory } = cluster.hosted("b2")!;
   await cluster.kill("b2");
   const identity = others[1];
@@ -323,7 +309,7 @@ Deno.test("a replica that has rotted is fenced, and is rebuilt without its old l
   assertEquals(cluster.hosted("b2")?.notes.state, "quarantined");
   assertEquals(cluster.partition("b2"), null);
   assert(cluster.partition("b2", "sound") !== null);
-  await level(cluster, 1_000, "b2");
+  await cluster.level(1_000, "b2");
   await settled(cluster, "b1", "b2", "b3");
   assertEquals(cluster.id("b2"), identity);
   assert(cluster.hosted("b2")!.notes.rejoinFence.index > 0);
@@ -336,8 +322,7 @@ Deno.test("a replica that has rotted is fenced, and is rebuilt without its old l
 });
 
 Deno.test("a leader that meets rot while it serves repairs it and goes on leading", async () => {
-  await using cluster = await TestBrokers.start(3, 4_096);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3, 4_096);
   for (let batch = 0; batch < 20; batch += 1) await cluster.deliver(sentBy(7, batch * 50, 50));
   rot(cluster, "b1", cluster.hosted("b1")!.directory);
   const { term } = cluster.partition("b1")!.replica.status();
@@ -351,8 +336,7 @@ Deno.test("a leader that meets rot while it serves repairs it and goes on leadin
 });
 
 Deno.test("a creation or a removal that a crash cut short is finished by the next start", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   await cluster.produce("b1", batchOf(1));
   const { directory, notes } = cluster.hosted("b1")!;
   await cluster.kill("b1");
@@ -375,8 +359,7 @@ Deno.test("a creation or a removal that a crash cut short is finished by the nex
 });
 
 Deno.test("a replica without its log or its notes is fenced, never begun again by itself", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   await cluster.produce("b1", batchOf(1));
   const { directory, notes } = cluster.hosted("b1")!;
   await cluster.kill("b1");
@@ -404,8 +387,7 @@ Deno.test("a replica without its log or its notes is fenced, never begun again b
 });
 
 Deno.test("a founder without its group's directory does not found again, and is rebuilt", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3);
   // b3 lags, and b2 has acknowledged everything.
   await cluster.kill("b3");
   for (let batch = 0; batch < 20; batch += 1) await cluster.deliver(sentBy(7, batch * 50, 50));
@@ -422,14 +404,13 @@ Deno.test("a founder without its group's directory does not found again, and is 
   const refusal = await cluster.fetch("b2", 0).then(() => "", (error) => error.message);
   assert(refusal.endsWith("its replica on b2 is quarantined"), refusal);
   cluster.start("b1");
-  await level(cluster, 1_000, "b1", "b2", "b3");
+  await cluster.level(1_000, "b1", "b2", "b3");
   await cluster.led("b1");
   assertEquals((await cluster.messages("b1")).length, 1_000);
 });
 
 Deno.test("a replica that the managers have seen begin is never begun again by itself", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3);
   await cluster.deliver(batchOf(5));
   const replicas = cluster.ids("b1", "b2", "b3");
   const { address } = cluster.get("b2").broker;
@@ -444,7 +425,7 @@ Deno.test("a replica that the managers have seen begin is never begun again by i
   cluster.managers.want("g", { replicas, founders: replicas, bootstrap: false, begun: true });
   cluster.start("b2", address);
   await cluster.until("it is held as lost", () => cluster.hosted("b2") !== undefined);
-  await level(cluster, 5, "b2");
+  await cluster.level(5, "b2");
   await settled(cluster, "b1", "b2", "b3");
   const { rejoinFence } = cluster.hosted("b2")!.notes;
   assert(
@@ -467,36 +448,34 @@ Deno.test("a replica that began before is held as lost, and a fresh one votes ab
 });
 
 Deno.test("a group's directory that was copied while it was used and put back is rebuilt", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3);
   await cluster.deliver(sentBy(7, 0, 50));
-  await level(cluster, 50, "b2");
+  await cluster.level(50, "b2");
   const { directory } = cluster.hosted("b2")!;
   const path = join(cluster.directory("b2"), directory);
   copySync(path, `${path}-copy`);
   for (let batch = 1; batch < 10; batch += 1) await cluster.deliver(sentBy(7, batch * 50, 50));
-  await level(cluster, 500, "b2");
+  await cluster.level(500, "b2");
   await cluster.kill("b2");
   Deno.removeSync(path, { recursive: true });
   Deno.renameSync(`${path}-copy`, path);
   cluster.start("b2");
   await cluster.until("its peers to report it", () => cluster.hosted("b2")?.notes.state !== "open");
-  await level(cluster, 500, "b2");
+  await cluster.level(500, "b2");
   await settled(cluster, "b1", "b2", "b3");
   assert(cluster.hosted("b2")!.notes.rejoinFence.index > 0);
 });
 
 Deno.test("a quarantined leader of a quiet group is rebuilt", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3);
   await cluster.deliver(batchOf(5));
-  await level(cluster, 5, "b1", "b2", "b3");
+  await cluster.level(5, "b1", "b2", "b3");
   await cluster.until("it rests", () => cluster.partition("b2")?.replica.quiescent);
   const { hosting } = cluster.get("b1").broker;
   hosting.quarantine(
     cluster.hosted("b1")!,
     new TrilogError("corrupt", "Cannot trust it: a test"),
   );
-  await level(cluster, 5, "b1");
+  await cluster.level(5, "b1");
   await settled(cluster, "b1", "b2", "b3");
 });

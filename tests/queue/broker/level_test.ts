@@ -3,8 +3,7 @@ import { batchOf } from "../partition/support.ts";
 import { TestBrokers } from "./cluster.ts";
 
 Deno.test("a partition gets the cluster's level when it is next written to, without an offset", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3);
   await cluster.produce("b1", batchOf(2));
   const levels = () =>
     ["b1", "b2", "b3"].map((name) => cluster.partition(name)!.replica.applied.level);

@@ -2,12 +2,11 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { deferred } from "../../../lib/base/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { NotInTransaction } from "../../../lib/queue/batch/varint.ts";
-import { Fetching, Gathering } from "../../../lib/queue/broker/fetching.ts";
+import { Gathering } from "../../../lib/queue/broker/fetching.ts";
 import { listOffsets } from "../../../lib/queue/broker/offsets.ts";
 import type { Coordinators } from "../../../lib/queue/broker/participation.ts";
 import { produce } from "../../../lib/queue/broker/producing.ts";
@@ -66,13 +65,8 @@ class Cluster extends PartitionWorld {
     return this.partition.participation.close([this.ended(producerId, commit)]);
   }
 
-  async fetch(offset: number) {
-    const request = { offset, maxBytes: 2 ** 20, minBytes: 1, maxWaitMs: 0 };
-    const answer = await new Fetching(systemClock).fetch(
-      this.partition,
-      { ...where, ...request, isolation: "committed" },
-      () => new AbortController().signal,
-    );
+  async committed(offset: number) {
+    const answer = await this.fetch(offset, 2 ** 20);
     const values = answer.batches.flatMap((batch) => valuesOf(batch));
     return { ...answer, values };
   }
@@ -140,7 +134,7 @@ Deno.test("a batch that comes after the end of its transaction opens nothing", a
   resolve();
   await assertRejects(() => late, NotInTransaction);
   await closed;
-  assertEquals((await cluster.fetch(0)).endOffset, 1);
+  assertEquals((await cluster.committed(0)).endOffset, 1);
 });
 
 Deno.test("ends that come in one turn share an entry, and known ones need none", async () => {
@@ -161,7 +155,7 @@ Deno.test("readers of committed messages come to the first open transaction, and
   await cluster.send("b", P + 1);
   await cluster.send("c");
   const latest = { ...where, at: "latest", timeMs: 0 } as const;
-  const before = await cluster.fetch(0);
+  const before = await cluster.committed(0);
   assertEquals([before.values, before.endOffset], [["a"], 1]);
   assertEquals((await listOffsets(cluster.partition, latest)).offset, 1);
   assertEquals((await listOffsets(cluster.partition, latest, "all")).offset, 4);
@@ -169,12 +163,12 @@ Deno.test("readers of committed messages come to the first open transaction, and
   all.readOn();
   assertEquals(all.batches.flatMap(valuesOf), ["a", "aborted", "b", "c"]);
   // Who found the end before stays there.
-  assertEquals((await cluster.fetch(4)).endOffset, 4);
+  assertEquals((await cluster.committed(4)).endOffset, 4);
 
   await cluster.close(P, false);
-  assertEquals((await cluster.fetch(1)).values, []);
+  assertEquals((await cluster.committed(1)).values, []);
   await cluster.close(P + 1, true);
-  const after = await cluster.fetch(1);
+  const after = await cluster.committed(1);
   assertEquals([after.values, after.endOffset], [["b", "c"], 4]);
   // Clients of the first releases know no transactions.
   const headers = after.batches.map((batch) => readBatchHeader(batch));
@@ -197,7 +191,7 @@ Deno.test("a transaction that lost its end is closed after a while as its coordi
   assertEquals(cluster.asked, []);
   cluster.applier.timeMs += 16 * 60_000;
   await participation.lookAfter();
-  assertEquals([cluster.asked, (await cluster.fetch(0)).endOffset], [[P], 1]);
+  assertEquals([cluster.asked, (await cluster.committed(0)).endOffset], [[P], 1]);
 });
 
 Deno.test("an answer about an old transaction does not end the next one", async () => {
@@ -218,10 +212,10 @@ Deno.test("an answer about an old transaction does not end the next one", async 
   await cluster.send("b", P);
   resolve();
   await looked;
-  assertEquals((await cluster.fetch(0)).values, ["a"]);
+  assertEquals((await cluster.committed(0)).values, ["a"]);
   const decision = { term: 1, index: 60 };
   await cluster.partition.participation.close([{ ...end, decision }]);
-  assertEquals((await cluster.fetch(0)).values, ["a", "b"]);
+  assertEquals((await cluster.committed(0)).values, ["a", "b"]);
 });
 
 Deno.test("where no coordinator can be asked a client is to try again", async () => {

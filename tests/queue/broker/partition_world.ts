@@ -10,6 +10,7 @@ import type { Compression } from "../../../lib/queue/batch/compression.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { Applier } from "../partition/support.ts";
+import { Fetching } from "../../../lib/queue/broker/fetching.ts";
 
 export const MESSAGE_BYTES = 256 * 1024;
 
@@ -17,6 +18,7 @@ export const MESSAGE_BYTES = 256 * 1024;
 export class PartitionWorld {
   private readonly entries: Entry[] = [];
   private readonly machine = new PartitionMachine();
+  private readonly fetching = new Fetching(systemClock);
   readonly applier = new Applier(this.machine);
   /** How many bytes were read. */
   readBytes = 0;
@@ -47,6 +49,12 @@ export class PartitionWorld {
     const builder = new BatchBuilder();
     builder.add(null, new Uint8Array(MESSAGE_BYTES), timestampMs);
     this.appendBatch(builder.finish({ compression }));
+  }
+
+  /** A fetch of committed messages that does not wait. */
+  fetch(offset: number, maxBytes: number, signal = new AbortController().signal) {
+    const wanted = { groupId: "g", epoch: 1, offset, maxBytes, minBytes: 1, maxWaitMs: 0 };
+    return this.fetching.fetch(this.partition, { ...wanted, isolation: "committed" }, () => signal);
   }
 
   /** Or a command; returns the machine's answer. */

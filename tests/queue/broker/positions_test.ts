@@ -86,8 +86,7 @@ async function checkAll(cluster: TestBrokers): Promise<void> {
 
 Deno.test("groups and consumers go on where they were when homes take them over, and after restarts", async () => {
   // Homes have snapshots before the restart.
-  await using cluster = await TestBrokers.start(3, 4_096);
-  await cluster.host("b1", "b2", "b3");
+  await using cluster = await TestBrokers.hosting(3, 4_096);
   const ask = asker(cluster);
   await fill(cluster);
   await checkAll(cluster);

@@ -8,8 +8,7 @@ const PRODUCERS = 4_500;
 const AT_ONCE = 500;
 
 Deno.test("4,500 producers that write to one partition in turns have no message refused", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   for (const sequence of [0, 1]) {
     for (let from = 0; from < PRODUCERS; from += AT_ONCE) {
       await Promise.all(Array.from(

@@ -1,5 +1,33 @@
 /** A replica that begins again while the managers change their mind. */
 
+const peers = [{ replicaId: "r2", id: "b2", address: "b2:1" }];
+const nothing = { replicas: [], superseded: [], tombstones: [], peers };
+
+/** Gives an attempt to rebuild `g`, whose group lets its replica go each time that `onAsked` hears of. */
+function rebuilding(
+  assignments: LatestAssignments,
+  onAsked: () => void,
+  onBegin: (beginning: Beginning) => void,
+): () => Promise<unknown> {
+  const assigned = { groupId: "g", epoch: 1, topic: "t", partition: 0, replicas: ["r1", "r2"] };
+  const quarantined = {} as Hosted;
+  const hosting = {
+    get: () => quarantined,
+    beginAgain: (_: Hosted, how: Beginning) => onBegin(how),
+  };
+  const call = () => {
+    onAsked();
+    return Promise.resolve(releaseMethod.answer.encode({ index: 5, term: 2 }));
+  };
+  const context = {
+    self: "r1",
+    assignments,
+    hosting,
+    caller: { call },
+  } as unknown as BrokerContext;
+  return () => rebuild(context, quarantined, assigned as unknown as AssignedReplica);
+}
+
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Beginning, Hosted } from "../../../lib/queue/broker/hosting.ts";
@@ -9,66 +37,24 @@ import type { BrokerContext } from "../../../lib/queue/broker/replica_work.ts";
 import type { AssignedReplica } from "../../../lib/queue/protocol/mod.ts";
 
 Deno.test("a tombstone that comes while a replica is rebuilt allows the new one to be deleted", async () => {
-  const assigned = { groupId: "g", epoch: 1, topic: "t", partition: 0, replicas: ["r1", "r2"] };
-  const peers = [{ replicaId: "r2", id: "b2", address: "b2:1" }];
-  const nothing = { replicas: [], superseded: [], tombstones: [], peers };
   const assignments = new LatestAssignments();
   assignments.take({ ...nothing, version: 10 });
-  const quarantined = {} as Hosted;
   const begun: Beginning[] = [];
-  const context = {
-    self: "r1",
-    assignments,
-    hosting: {
-      get: () => quarantined,
-      beginAgain: (_: Hosted, beginning: Beginning) => begun.push(beginning),
-    },
-    caller: {
-      call: () => {
-        assignments.take({ ...nothing, version: 11, tombstones: [{ groupId: "g", epoch: 1 }] });
-        return Promise.resolve(releaseMethod.answer.encode({ index: 5, term: 2 }));
-      },
-    },
-  };
-  await rebuild(
-    context as unknown as BrokerContext,
-    quarantined,
-    assigned as unknown as AssignedReplica,
-  );
+  const bury = () =>
+    assignments.take({ ...nothing, version: 11, tombstones: [{ groupId: "g", epoch: 1 }] });
+  await rebuilding(assignments, bury, (beginning) => begun.push(beginning))();
   assertEquals(begun.map(({ assignedVersion }) => assignedVersion), [10]);
 });
 
 Deno.test("a group lets a replica go once, however long that has no room to begin again", async () => {
-  const assigned = { groupId: "g", epoch: 1, topic: "t", partition: 0, replicas: ["r1", "r2"] };
-  const peers = [{ replicaId: "r2", id: "b2", address: "b2:1" }];
   const assignments = new LatestAssignments();
-  assignments.take({ version: 1, replicas: [], superseded: [], tombstones: [], peers });
-  const quarantined = {} as Hosted;
+  assignments.take({ ...nothing, version: 1 });
   const fences: Beginning["rejoinFence"][] = [];
   let asked = 0;
-  const context = {
-    self: "r1",
-    assignments,
-    hosting: {
-      get: () => quarantined,
-      beginAgain(_: Hosted, { rejoinFence }: Beginning) {
-        fences.push(rejoinFence);
-        if (fences.length < 3) throw new TrilogError("disk_full", "Cannot write: no room");
-      },
-    },
-    caller: {
-      call() {
-        asked += 1;
-        return Promise.resolve(releaseMethod.answer.encode({ index: 5, term: 2 }));
-      },
-    },
-  };
-  const attempt = () =>
-    rebuild(
-      context as unknown as BrokerContext,
-      quarantined,
-      assigned as unknown as AssignedReplica,
-    );
+  const attempt = rebuilding(assignments, () => asked += 1, ({ rejoinFence }) => {
+    fences.push(rejoinFence);
+    if (fences.length < 3) throw new TrilogError("disk_full", "Cannot write: no room");
+  });
   for (let failed = 0; failed < 2; failed += 1) await assertRejects(attempt, TrilogError);
   await attempt();
   assertEquals([asked, fences.length, fences[2]], [1, 3, { index: 5, term: 2 }]);

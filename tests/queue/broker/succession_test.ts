@@ -41,7 +41,7 @@ Deno.test("a survivor's log goes on in the next epoch, its offsets above all tha
   recover(cluster, 10, ...ids);
   await inEpoch(cluster, "b1", 2);
   await cluster.led("b1");
-  await cluster.until("the gap", () => cluster.partition("b1")?.machine.endOffset === 10);
+  await cluster.level(10, "b1");
   const { ranges } = await cluster.call("b1", lostOffsetsMethod, { groupId: "g", epoch: 2 });
   assertEquals(ranges, [{ from: 3, to: 10 }]);
   assertEquals(await codeOf(cluster.fetch("b1", 0)), "unknown_group", "the old epoch is over");
@@ -51,10 +51,7 @@ Deno.test("a survivor's log goes on in the next epoch, its offsets above all tha
   cluster.start("b3", addresses[2]);
   for (const name of ["b2", "b3"]) {
     await inEpoch(cluster, name, 2);
-    await cluster.until(
-      `${name} has everything`,
-      () => cluster.partition(name)?.machine.endOffset === 10,
-    );
+    await cluster.level(10, name);
     assertEquals(setAsides(cluster, name).length, 1);
   }
   await cluster.until("three voters", () => {
@@ -106,11 +103,9 @@ Deno.test("a log is not copied to a disk that has no room for it", async () => {
 
 Deno.test("a survey shows what a replica has although its group has no leader", async () => {
   await using cluster = await TestBrokers.start(3);
-  const { addresses } = await left(cluster);
-  const params = surveyMethod.request.encode({ groupId: "g", epoch: 1 });
-  const options = { deadlineMs: 2_000 };
-  const answer = await cluster.rpc.call(addresses[0], surveyMethod.name, params, options);
-  const { committedOffset, endOffset, lastTerm } = surveyMethod.answer.decode(answer, "survey");
+  await left(cluster);
+  const surveyed = await cluster.call("b1", surveyMethod, { groupId: "g", epoch: 1 }, 2_000);
+  const { committedOffset, endOffset, lastTerm } = surveyed;
   assertEquals([committedOffset, endOffset, lastTerm > 0], [3, 3, true]);
 });
 
@@ -135,5 +130,5 @@ Deno.test("a crash before the copy is whole leaves the old epoch, one after it b
   assertEquals(cluster.hosted("b1")!.notes.epoch, 2);
   assertEquals(existsSync(old), false);
   await cluster.led("b1");
-  await cluster.until("the gap", () => cluster.partition("b1")?.machine.endOffset === 5);
+  await cluster.level(5, "b1");
 });

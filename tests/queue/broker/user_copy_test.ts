@@ -19,8 +19,7 @@ import { root } from "../metadata/fixture.ts";
 import { TestBrokers } from "./cluster.ts";
 
 Deno.test("a broker serves clients by the newest users, also after a start without managers", async () => {
-  await using cluster = await TestBrokers.start(1);
-  await cluster.host("b1");
+  await using cluster = await TestBrokers.hosting(1);
   const outcome = () =>
     cluster.call("b1", listOffsetsMethod, {
       groupId: "g",

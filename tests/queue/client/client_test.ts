@@ -89,12 +89,8 @@ Deno.test("a partition none of whose brokers is in the cluster is unavailable, a
   const world = new World();
   const { brokers } = world;
   world.brokers = [];
-  const { code, message } = await assertRejects(
-    () => world.clock.settle(world.client.offset("t", 0, "latest")),
-    TrilogError,
-  );
-  assertEquals(code, "unavailable");
-  assert(message.includes("none of its brokers"), message);
+  const offset = () => world.clock.settle(world.client.offset("t", 0, "latest"));
+  await rejectsWith("unavailable", offset, "none of its brokers");
   assert(world.asked < 100, `${world.asked} requests`);
   const waiting = world.client.offset("t", 0, "latest");
   await world.clock.settle(new Promise<void>((resolve) => world.clock.after(1_000, resolve)));

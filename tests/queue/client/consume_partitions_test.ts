@@ -10,7 +10,7 @@ import {
 import { MessagePrinter } from "../../../lib/tools/messages/message_printer.ts";
 import { Progress } from "../../../lib/tools/cli/progress.ts";
 import { PartitionReader } from "../../../lib/queue/client/partition_reader.ts";
-import { alterTopicMethod, listOffsetsMethod } from "../../../lib/queue/protocol/mod.ts";
+import { listOffsetsMethod } from "../../../lib/queue/protocol/mod.ts";
 import { FakeTerminal } from "../../tools/cli/fake_terminal.ts";
 import { FakeProcess, type World, worldWith } from "./consumer_world.ts";
 
@@ -157,13 +157,7 @@ Deno.test("with follow the messages of partitions that are added later are print
   await world.pass(second);
   // The new partitions have no leaders for a while.
   world.loses = (method) => method === "broker.list_offsets";
-  await world.managers.ask(alterTopicMethod, {
-    requestId: "alter",
-    name: "t",
-    partitions: 3,
-    retentionBytes: null,
-    retentionMs: null,
-  });
+  await world.addPartitions("t", 3);
   world.partition("t", 2).produce("added");
   await world.pass(2 * second);
   assertEquals(linesOf(terminal), ["first", "added"]);

@@ -3,7 +3,7 @@
 import { type Clock, sleep, type Timer } from "../../../lib/base/clock.ts";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { Changes } from "../../../lib/base/changes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { patchBaseOffset, readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
@@ -16,19 +16,21 @@ import { Consumer, type ConsumerAccess } from "../../../lib/queue/client/consume
 import type { ConsumerOptions } from "../../../lib/queue/client/consumer_options.ts";
 import { Managers as ManagersClient } from "../../../lib/queue/client/managers.ts";
 import type { Message } from "../../../lib/queue/client/message.ts";
-import type {
-  claimMethod,
-  commitMethod,
-  committedOffsetMethod,
-  FetchAnswer,
-  FetchRequest,
-  listOffsetsMethod,
-  Method,
-  RequestOf,
+import {
+  alterTopicMethod,
+  type claimMethod,
+  type commitMethod,
+  type committedOffsetMethod,
+  type FetchAnswer,
+  type FetchRequest,
+  type listOffsetsMethod,
+  type Method,
+  type RequestOf,
 } from "../../../lib/queue/protocol/mod.ts";
 import type { Call } from "../../../lib/consensus/net/rpc.ts";
 import { Applier, batchOf, keptBy } from "../partition/support.ts";
 import { type Managers, managersWith } from "../manager/manager_fixture.ts";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 
 export const GROUP = "g";
 
@@ -184,6 +186,13 @@ export class Member {
     });
   }
 
+  /** Demands that the iteration has ended with this error, whose message includes `words`. */
+  assertFailed(code: ErrorCode, words = ""): void {
+    assert(this.end instanceof TrilogError, `${this.end}`);
+    assertEquals(this.end.code, code);
+    assertStringIncludes(this.end.message, words);
+  }
+
   /** Requests that its process has sent. */
   get asked(): number {
     return this.process.requests;
@@ -242,6 +251,16 @@ export class World {
 
   async createTopic(topic: string, partitions: number): Promise<void> {
     await this.managers.createTopic(topic, undefined, partitions, `create-${++this.names}`);
+  }
+
+  async addPartitions(topic: string, partitions: number): Promise<void> {
+    const limits = { retentionBytes: null, retentionMs: null };
+    await this.managers.ask(alterTopicMethod, {
+      requestId: "alter",
+      name: topic,
+      partitions,
+      ...limits,
+    });
   }
 
   partition(topic: string, number: number): FakePartition {
@@ -380,6 +399,13 @@ export class World {
 export async function worldWith(partitions: number, seed = 1): Promise<World> {
   const world = await World.create(seed);
   await world.createTopic("t", partitions);
+  return world;
+}
+
+/** The same with `count` messages in each partition, as of `produceToAll`. */
+export async function worldWithMessages(partitions: number, count: number): Promise<World> {
+  const world = await worldWith(partitions);
+  produceToAll(world, partitions, 0, count);
   return world;
 }
 

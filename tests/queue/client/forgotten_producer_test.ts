@@ -5,12 +5,11 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import type { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Producer } from "../../../lib/queue/client/producer.ts";
-import { FakePartition, numbered, produceAll } from "./producer_world.ts";
+import { FakePartition, numbered, prepared, produceAll } from "./producer_world.ts";
 
 /** A producer that has sent one message and that the partition has forgotten since. */
 async function forgottenProducer(partition: FakePartition): Promise<Producer> {
-  const producer = new Producer(partition, { deliveryMs: 60_000 });
-  await producer.prepare("t");
+  const { producer } = await prepared({ deliveryMs: 60_000 }, partition);
   producer.enqueue("t", { value: utf8("first") }, () => {});
   await partition.settle(producer.flush());
   partition.aheadMs += limits.producerMemoryMs + 60_000;
@@ -33,9 +32,7 @@ Deno.test("a producer that was forgotten goes on under another identity, and no 
 });
 
 Deno.test("a producer goes on after a recovery that lost its last messages", async () => {
-  const partition = new FakePartition();
-  const producer = new Producer(partition, {});
-  await producer.prepare("t");
+  const { partition, producer } = await prepared();
   const errors: (TrilogError | null)[] = [];
   const send = async (text: string) => {
     producer.enqueue("t", { value: utf8(text) }, (error) => errors.push(error));

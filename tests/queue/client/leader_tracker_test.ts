@@ -3,8 +3,9 @@ import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { LeaderTracker } from "../../../lib/queue/client/leader_tracker.ts";
 import { Managers } from "../../../lib/queue/client/managers.ts";
-import { type ClusterMetadata, metadataMethod } from "../../../lib/queue/protocol/mod.ts";
+import { metadataMethod } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../virtual_time.ts";
+import { NO_METADATA } from "./topic_metadata.ts";
 
 function tracker(candidates = ["a:1", "b:1", "c:1"]): LeaderTracker {
   return new LeaderTracker(candidates, new Prng(1), false, { firstMs: 10, longestMs: 80 });
@@ -129,21 +130,13 @@ Deno.test("addresses that a user gave stay candidates when the managers name oth
   const call = (address: string) => {
     asked.push(address);
     if (address !== "given:1") throw new TrilogError("unavailable", "Cannot call: moved away");
-    return Promise.resolve(metadataMethod.answer.encode(METADATA));
+    return Promise.resolve(metadataMethod.answer.encode(NO_METADATA));
   };
   const clock = new VirtualClock();
   const managers = new Managers({ call }, clock, new Prng(1), ["given:1"]);
   managers.update([{ id: "m1", address: "old:1" }, { id: "m2", address: "old:2" }]);
   const request = { topics: [], consistency: "stale" } as const;
   const answer = await managers.request(metadataMethod, request, 5_000);
-  assertEquals(answer.clusterId, METADATA.clusterId);
+  assertEquals(answer.clusterId, NO_METADATA.clusterId);
   assertEquals(asked, ["given:1"]);
 });
-
-const METADATA: ClusterMetadata = {
-  clusterId: "00000000000000c1",
-  version: 1,
-  topics: [],
-  brokers: [],
-  managers: [],
-};

@@ -44,8 +44,13 @@ class World {
     return this.routing.route("t", partition)!;
   }
 
-  answersAfter<T>(delayMs: number, answer: T): Promise<T> {
-    return new Promise((resolve) => this.clock.after(delayMs, () => resolve(answer)));
+  /** Watches a request to the first partition that is answered after `delayMs`, and waits for it. */
+  async ask(delayMs: number, heldMs: number, withinMs: number): Promise<void> {
+    const answer = sleep(this.clock, delayMs).then(() => "answer");
+    assertEquals(
+      await this.clock.settle(this.watch.watch(this.route(), heldMs, answer), withinMs),
+      "answer",
+    );
   }
 }
 
@@ -74,54 +79,34 @@ Deno.test("a request to a hung leader fails within 200 ms of the start of anothe
 });
 
 Deno.test("a leader that is only slow is waited for", async () => {
-  const world = new World();
-  const slow = world.watch.watch(world.route(), 0, world.answersAfter(2_000, "answer"));
-  await world.clock.settle(slow, 5_000);
-  assertEquals(await slow, "answer");
+  await new World().ask(2_000, 0, 5_000);
 });
 
 Deno.test("the answer of an old leader's follower is ignored", async () => {
   const world = new World();
   world.routing.moved("p/1/0", "b2:1", 3);
-  const slow = world.watch.watch(world.route(), 0, world.answersAfter(1_000, "answer"));
   world.leader = { address: "b3:1", term: 2 };
-  await world.clock.settle(slow, 5_000);
-  assertEquals(await slow, "answer");
+  await world.ask(1_000, 0, 5_000);
   assertEquals(world.route().address, "b2:1");
 });
 
 Deno.test("quick answers and requests that are held back cause no questions", async () => {
   const world = new World();
-  for (let count = 0; count < 20; count += 1) {
-    await world.clock.settle(world.watch.watch(world.route(), 0, world.answersAfter(5, "")), 1_000);
-  }
-  await world.clock.settle(
-    world.watch.watch(world.route(), 500, world.answersAfter(500, "")),
-    1_000,
-  );
+  for (let count = 0; count < 20; count += 1) await world.ask(5, 0, 1_000);
+  await world.ask(500, 500, 1_000);
   assertEquals(world.asked, []);
 });
 
 Deno.test("a leader that stays slow is asked about less and less", async () => {
   const world = new World();
-  const slow = world.watch.watch(world.route(), 0, world.answersAfter(60_000, "answer"));
-  await world.clock.settle(slow, 61_000);
-  assertEquals(await slow, "answer");
+  await world.ask(60_000, 0, 61_000);
   assert(world.asked.length < 60, `${world.asked.length} questions in a minute`);
 });
 
 Deno.test("where every answer is late, late answers are the usual and cause no questions", async () => {
   const world = new World();
-  for (let count = 0; count < 60; count += 1) {
-    await world.clock.settle(
-      world.watch.watch(world.route(), 500, world.answersAfter(600, "")),
-      2_000,
-    );
-  }
+  for (let count = 0; count < 60; count += 1) await world.ask(600, 500, 2_000);
   world.asked.length = 0;
-  await world.clock.settle(
-    world.watch.watch(world.route(), 500, world.answersAfter(900, "")),
-    2_000,
-  );
+  await world.ask(900, 500, 2_000);
   assertEquals(world.asked, []);
 });

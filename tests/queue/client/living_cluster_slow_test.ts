@@ -1,11 +1,11 @@
 /** One cluster, one client that lives through what happens to servers and topics. */
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import { eventually, type Harness, nowMs, processes } from "../../e2e/harness.ts";
 import { QueueCluster } from "../../e2e/queue_cluster.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 /** A cluster with a topic `t` that has a leader, and a client of it. */
 async function started(harness: Harness): Promise<{ cluster: QueueCluster; client: Client }> {
@@ -85,10 +85,9 @@ processes.test("added partitions and topics made again are learnt by a client th
   const again = await producer.send("t", { value: utf8("new"), partition: 0 });
   assertEquals(again, { partition: 0, offset: 0 });
   assertEquals(await messages(client, "t"), ["new"]);
-  const error = await assertRejects(async () => {
+  await rejectsWith("topic_replaced", async () => {
     for (;;) await reader.next();
-  }, TrilogError);
-  assertEquals(error.code, "topic_replaced");
+  });
   let { records } = await restarting.next();
   while (records.length === 0) ({ records } = await restarting.next());
   assertEquals(records.map(({ value }) => textOf(value!)), ["new"]);

@@ -11,17 +11,11 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { rejectsWith } from "../../refusals.ts";
+import { NO_METADATA } from "./topic_metadata.ts";
 
 type Behaviour = () => Promise<Packable>;
 
-const METADATA: ClusterMetadata = {
-  clusterId: "c",
-  version: 1,
-  topics: [],
-  brokers: [],
-  managers: [],
-};
-const answers: Behaviour = () => Promise.resolve(metadataMethod.answer.encode(METADATA));
+const answers: Behaviour = () => Promise.resolve(metadataMethod.answer.encode(NO_METADATA));
 const hangs: Behaviour = () => new Promise(() => {});
 const refuses: Behaviour = () =>
   Promise.reject(new TrilogError("unavailable", "Cannot reach m: connection refused"));
@@ -101,10 +95,7 @@ Deno.test("a last attempt that is cut short does not hide what the manager said 
   });
   const error = await assertRejects(() => world.metadata(1_000), TrilogError);
   assertEquals(asked, 2);
-  assertEquals(
-    error.message,
-    `Cannot complete request in time: no manager quorum: ${state}`,
-  );
+  assertEquals(error.message, `Cannot complete request in time: no manager quorum: ${state}`);
 });
 
 Deno.test("without an answer the outcome of a change is unknown, and a read is unavailable", async () => {

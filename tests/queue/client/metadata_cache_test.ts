@@ -73,7 +73,7 @@ class World {
     return { metadata: this.metadata(request.topics) };
   }
 
-  private metadata(names: readonly string[]): ClusterMetadata {
+  metadata(names: readonly string[]): ClusterMetadata {
     const topics = names.flatMap((name) => this.topics.get(name) ?? []);
     const { version, present: managers } = this;
     return { clusterId: "c", version, topics, brokers: [broker], managers };
@@ -84,53 +84,62 @@ class World {
     for (const changed of topics) this.topics.set(changed.name, changed);
   }
 
-  async run(forMs: number): Promise<void> {
-    await this.clock.run(forMs);
+  /** Looks a topic up, with the time that it takes. */
+  topic(name: string, deadlineMs = 1_000): Promise<TopicMetadata> {
+    return this.clock.settle(this.cache.topic(name, deadlineMs));
+  }
+
+  /** Uses `t` ten times a second. */
+  async use(seconds: number): Promise<void> {
+    for (let at = 0; at < 10 * seconds; at += 1) {
+      assert(this.cache.known("t") !== undefined);
+      await this.clock.run(100);
+    }
   }
 }
 
-Deno.test("only the topics in use are asked for, and what has not changed is not sent again", async () => {
+/** A world whose client has looked `t` up. */
+async function knowingT(): Promise<World> {
   const world = new World();
-  await world.clock.settle(world.cache.topic("t", 1_000));
+  await world.topic("t");
+  return world;
+}
+
+Deno.test("only the topics in use are asked for, and what has not changed is not sent again", async () => {
+  const world = await knowingT();
   assertEquals(world.asked.map(({ topics }) => topics), [["t"]]);
-  for (let count = 0; count < 100; count += 1) {
-    assert(world.cache.known("t") !== undefined);
-    await world.run(100);
-  }
+  await world.use(10);
   assert(world.asked.length <= 6, `${world.asked.length} requests in ten seconds`);
   assertEquals(world.sent, 1);
 });
 
 Deno.test("a change is known within seconds where the topic is used", async () => {
-  const world = new World();
-  await world.clock.settle(world.cache.topic("t", 1_000));
-  await world.run(5_000);
+  const world = await knowingT();
+  await world.clock.run(5_000);
   world.change(topicOf("t", 8));
   let tookMs = 0;
   while (world.cache.known("t")!.partitions.length === 2) {
     tookMs += 100;
-    await world.run(100);
+    await world.clock.run(100);
   }
   assert(tookMs <= 2_200, `it took ${tookMs} ms`);
 });
 
 Deno.test("a topic that comes into use later is as new as the others", async () => {
-  const world = new World();
-  await world.clock.settle(world.cache.topic("t", 1_000));
+  const world = await knowingT();
   world.change(topicOf("other", 501, 2));
   await world.clock.settle(world.cache.update("linearizable", 1_000));
-  const found = await world.clock.settle(world.cache.topic("other", 1_000));
+  const found = await world.topic("other");
   assertEquals(found.partitions.length, 501);
   assertEquals(world.cache.known("t")?.partitions.length, 2);
 });
 
 Deno.test("while requests fail without news, the managers are asked less and less", async () => {
-  const world = new World();
-  await world.clock.settle(world.cache.topic("t", 1_000));
+  const world = await knowingT();
   world.asked.length = 0;
   for (let at = 0; at < 1_000; at += 1) {
     world.cache.failed();
-    await world.run(10);
+    await world.clock.run(10);
   }
   assert(world.asked.length < 30, `${world.asked.length} requests in ten seconds`);
   assert(world.asked.slice(0, 2).every(({ consistency }) => consistency === "stale"));
@@ -140,7 +149,7 @@ Deno.test("while requests fail without news, the managers are asked less and les
 
 Deno.test("a topic that does not exist is looked for each time, and one that is made is found", async () => {
   const world = new World();
-  const missing = () => world.clock.settle(world.cache.topic("new", 1_000));
+  const missing = () => world.topic("new");
   await rejectsWith("no_such_topic", missing);
   world.change(topicOf("new", 3, 3));
   assertEquals((await missing()).partitions.length, 3);
@@ -150,7 +159,7 @@ Deno.test("a name that no topic can have is refused, and spoils no request for o
   const world = new World();
   const { code } = await assertRejects(() => world.cache.topic("no name", 1_000), TrilogError);
   assertEquals(code, "invalid_topic");
-  await world.clock.settle(world.cache.topic("t", 1_000));
+  await world.topic("t");
   assertEquals(world.asked.map(({ topics }) => topics), [["t"]]);
 });
 
@@ -158,60 +167,41 @@ Deno.test("managers that are replaced while nothing else changes are known withi
   const manager = (id: string) => ({ id, replicaId: `r-${id}`, address: `${id}:1` });
   const world = new World();
   world.present = [{ ...manager("m1"), leader: false }, { ...manager("m2"), leader: true }];
-  await world.clock.settle(world.cache.topic("t", 1_000));
+  await world.topic("t");
   assertEquals(world.known, ["m2", "m1"]);
   world.present = [{ ...manager("m2"), leader: false }, { ...manager("m3"), leader: true }];
-  for (let at = 0; at < 80; at += 1) {
-    world.cache.known("t");
-    await world.run(100);
-  }
+  await world.use(8);
   assertEquals(world.known, ["m3", "m2"]);
 });
 
 Deno.test("without a majority of the managers a new client uses what one of them has", async () => {
   const world = new World();
   world.majority = false;
-  const found = await world.clock.settle(world.cache.topic("t", 5_000));
+  const found = await world.topic("t", 5_000);
   assertEquals(found.partitions.length, 2);
-  const missing = world.clock.settle(world.cache.topic("made-lately", 5_000));
+  const missing = world.topic("made-lately", 5_000);
   const { code } = await assertRejects(() => missing, TrilogError);
   assertEquals(code, "unavailable", "a manager that is behind cannot say that a topic is missing");
 });
 
 Deno.test("without a majority of the managers a client learns what any of them has, however long it ran", async () => {
-  const world = new World();
-  await world.clock.settle(world.cache.topic("t", 1_000));
-  const use = async (seconds: number) => {
-    for (let at = 0; at < 10 * seconds; at += 1) {
-      world.cache.known("t");
-      await world.run(100);
-    }
-  };
-  await use(10);
+  const world = await knowingT();
+  await world.use(10);
   world.change(topicOf("t", 3));
   world.majority = false;
-  await use(10);
+  await world.use(10);
   assertEquals(world.cache.known("t")?.partitions.length, 3);
 });
 
 Deno.test("the latest metadata are not those of a manager that is behind and was asked just before", async () => {
-  const world = new World();
-  await world.clock.settle(world.cache.topic("t", 1_000));
-  const { version } = world;
-  const old = {
-    clusterId: "c",
-    version,
-    topics: [topicOf("t", 2)],
-    brokers: [broker],
-    managers: [],
-  };
-  world.behind = old;
+  const world = await knowingT();
+  world.behind = world.metadata(["t"]);
   world.change(topicOf("t", 3), topicOf("new", 1, 3));
-  await world.run(5_000);
+  await world.clock.run(5_000);
   assertEquals(world.cache.known("t")?.partitions.length, 2);
   await world.clock.settle(world.cache.update("linearizable", 1_000));
   assertEquals(world.cache.known("t")?.partitions.length, 3);
-  await world.run(5_000);
+  await world.clock.run(5_000);
   const found = world.cache.topic("new", 1_000);
   world.cache.known("t");
   assertEquals((await world.clock.settle(found)).partitions.length, 1);
@@ -221,7 +211,7 @@ Deno.test("a topic is found by those who ask after it was made, though others as
   const world = new World();
   const before = assertRejects(() => world.cache.topic("new", 1_000), TrilogError);
   world.wayMs = 5;
-  await world.run(2);
+  await world.clock.run(2);
   world.change(topicOf("new", 1, 3));
   const after = [1, 2].map(() => world.cache.topic("new", 1_000));
   assertEquals((await world.clock.settle(before)).code, "no_such_topic");
@@ -231,32 +221,30 @@ Deno.test("a topic is found by those who ask after it was made, though others as
 Deno.test("a topic that was looked for without managers is not asked for ever after", async () => {
   const world = new World();
   world.majority = false;
-  await assertRejects(() => world.clock.settle(world.cache.topic("missing", 1_000)), TrilogError);
+  await assertRejects(() => world.topic("missing"), TrilogError);
   world.majority = true;
-  await world.clock.settle(world.cache.topic("t", 1_000));
+  await world.topic("t");
   assertEquals(world.asked.at(-1)!.topics, ["t"]);
 });
 
 Deno.test("a topic that was deleted is not asked for any more, until it is used again", async () => {
-  const world = new World();
-  await world.clock.settle(world.cache.topic("t", 1_000));
-  await world.clock.settle(world.cache.topic("other", 1_000));
+  const world = await knowingT();
+  await world.topic("other");
   world.topics.delete("t");
   world.change();
   await world.clock.settle(world.cache.latest(1_000));
   await world.clock.settle(world.cache.latest(1_000));
   assertEquals(world.asked.at(-1)?.topics, ["other"]);
   world.change(topicOf("t", 3, 4));
-  assertEquals((await world.clock.settle(world.cache.topic("t", 1_000))).partitions.length, 3);
+  assertEquals((await world.topic("t")).partitions.length, 3);
   assertEquals(world.asked.at(-1)?.topics, ["other", "t"]);
 });
 
 Deno.test("what is asked of the managers now is not answered by a request that began before", async () => {
-  const world = new World();
-  await world.clock.settle(world.cache.topic("t", 1_000));
+  const world = await knowingT();
   world.wayMs = 5;
   const before = world.cache.update("linearizable", 1_000);
-  await world.run(2);
+  await world.clock.run(2);
   world.change(topicOf("t", 3));
   const after = world.cache.latest(1_000);
   await world.clock.settle(before);

@@ -6,7 +6,7 @@ import { limits } from "../../../lib/base/limits.ts";
 import { Producer } from "../../../lib/queue/client/producer.ts";
 import type { ProducerOptions } from "../../../lib/queue/client/producer_options.ts";
 import { rejectsWith, throwsWith } from "../../refusals.ts";
-import { FakePartition, numbered, produceAll } from "./producer_world.ts";
+import { FakePartition, numbered, prepared, produceAll } from "./producer_world.ts";
 
 Deno.test("messages get the offsets of the log, in the order in which they were sent", async () => {
   const partition = new FakePartition();
@@ -35,9 +35,7 @@ Deno.test("no more than five batches are under way", async () => {
 
 Deno.test("a second batch leaves at once if it is a quarter full", async () => {
   const underWay = async (messages: number) => {
-    const partition = new FakePartition();
-    const producer = new Producer(partition, { batchBytes: 2_000, lingerMs: 1_000 });
-    await producer.prepare("t");
+    const { partition, producer } = await prepared({ batchBytes: 2_000, lingerMs: 1_000 });
     const value = utf8("x".repeat(100));
     for (let at = 0; at < messages; at += 1) producer.enqueue("t", { value }, () => {});
     await partition.settle(partition.wait(0.5));
@@ -84,9 +82,7 @@ Deno.test("a message whose sequence number is refused until its time is over fai
 });
 
 Deno.test("after a refusal the messages behind it go on under a new producer", async () => {
-  const partition = new FakePartition();
-  const producer = new Producer(partition, {});
-  await producer.prepare("t");
+  const { partition, producer } = await prepared();
   const codes: (string | undefined)[] = [];
   const note = (error: TrilogError | null) => codes.push(error?.code);
   partition.refusal = new TrilogError("invalid_batch", "Cannot append batch: broken");
@@ -100,9 +96,7 @@ Deno.test("after a refusal the messages behind it go on under a new producer", a
 });
 
 Deno.test("a full buffer makes callers wait until something is acknowledged", async () => {
-  const partition = new FakePartition();
-  const producer = new Producer(partition, { bufferBytes: 1_000 });
-  await producer.prepare("t");
+  const { partition, producer } = await prepared({ bufferBytes: 1_000 });
   producer.enqueue("t", { value: new Uint8Array(2_000) }, () => {});
   assertEquals(producer.canSend, false);
   await partition.settle(producer.ready());
@@ -111,9 +105,7 @@ Deno.test("a full buffer makes callers wait until something is acknowledged", as
 });
 
 Deno.test("the limit of the buffer holds however many batches were sent before", async () => {
-  const partition = new FakePartition();
-  const producer = new Producer(partition, { bufferBytes: 1_000 });
-  await producer.prepare("t");
+  const { partition, producer } = await prepared({ bufferBytes: 1_000 });
   for (let batch = 0; batch < 100; batch += 1) {
     const sent = producer.send("t", { value: "small" });
     await partition.settle(sent);
@@ -127,9 +119,7 @@ Deno.test("the limit of the buffer holds however many batches were sent before",
 });
 
 Deno.test("a message that is too large is refused at once and disturbs no other", async () => {
-  const partition = new FakePartition();
-  const producer = new Producer(partition, {});
-  await producer.prepare("t");
+  const { partition, producer } = await prepared();
   const large = { value: new Uint8Array(1024 * 1024 + 1) };
   throwsWith("message_too_large", () => producer.enqueue("t", large, () => {}));
   producer.enqueue("t", { value: utf8("fine") }, () => {});
@@ -149,9 +139,7 @@ Deno.test("stop waits for messages whose topic is still being looked up, and tak
 });
 
 Deno.test("flush waits for what was sent before it, however much others send meanwhile", async () => {
-  const partition = new FakePartition();
-  const producer = new Producer(partition, { batchBytes: 100 });
-  await producer.prepare("t");
+  const { partition, producer } = await prepared({ batchBytes: 100 });
   let sent = 0;
   let delivered = 0;
   let flushed = false;
@@ -189,9 +177,7 @@ Deno.test("flush waits for a message whose topic is still being looked up", asyn
 
 Deno.test("flush and stop resolve after a message was refused, with or without others", async () => {
   for (const others of [0, 1]) {
-    const partition = new FakePartition();
-    const producer = new Producer(partition, {});
-    await producer.prepare("t");
+    const { partition, producer } = await prepared();
     for (let count = 0; count < others; count += 1) {
       producer.enqueue("t", { value: "fine" }, () => {});
     }
@@ -216,9 +202,7 @@ Deno.test("flush resolves when its messages fail", async () => {
 });
 
 Deno.test("the limit of a message is that of its value: a key and headers fit beside it", async () => {
-  const partition = new FakePartition();
-  const producer = new Producer(partition, {});
-  await producer.prepare("t");
+  const { partition, producer } = await prepared();
   const value = new Uint8Array(limits.messageBytes).fill(97);
   const headers = [{ key: "trace", value: new Uint8Array(16 * 1024) }];
   const sent = producer.send("t", { key: "a key", value, headers });
@@ -233,9 +217,10 @@ Deno.test("the limit of a message is that of its value: a key and headers fit be
 });
 
 Deno.test("a batch that has no room for the next message leaves at once, whatever the linger", async () => {
-  const partition = new FakePartition();
-  const producer = new Producer(partition, { batchBytes: limits.batchBytes, lingerMs: 60_000 });
-  await producer.prepare("t");
+  const { partition, producer } = await prepared({
+    batchBytes: limits.batchBytes,
+    lingerMs: 60_000,
+  });
   const times: number[] = [];
   for (let count = 0; count < 3; count += 1) {
     const value = new Uint8Array(600 * 1024).fill(97);
@@ -335,10 +320,8 @@ Deno.test("a topic that is made again gets a producer's next messages, the first
 });
 
 Deno.test("a batch whose time is over before it was sent fails as unavailable, and is not sent", async () => {
-  const partition = new FakePartition();
+  const { partition, producer } = await prepared({ deliveryMs: 5_000, batchBytes: 100 });
   partition.loss = 1;
-  const producer = new Producer(partition, { deliveryMs: 5_000, batchBytes: 100 });
-  await producer.prepare("t");
   const codes: (string | undefined)[] = [];
   let attempts = 0;
   const ask = partition.askLeader.bind(partition);
@@ -401,10 +384,8 @@ Deno.test("a topic that is made again gets each message once, also where an answ
 });
 
 Deno.test("messages that wait through an outage do not cost their checksums for each one that is given up", async () => {
-  const partition = new FakePartition();
+  const { partition, producer } = await prepared({ batchBytes: 1, deliveryMs: 1_000 });
   partition.refusal = new TrilogError("unavailable", "Cannot reach b1: it is down");
-  const producer = new Producer(partition, { batchBytes: 1, deliveryMs: 1_000 });
-  await producer.prepare("t");
   const value = new Uint8Array(50_000);
   let failed = 0;
   for (let at = 0; at < 1_000; at += 1) producer.enqueue("t", { value }, () => failed += 1);

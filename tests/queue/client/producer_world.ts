@@ -111,6 +111,13 @@ export class FakePartition implements PartitionAccess {
   }
 }
 
+/** A partition, and a producer that knows its topic. */
+export async function prepared(options: ProducerOptions = {}, partition = new FakePartition()) {
+  const producer = new Producer(partition, options);
+  await producer.prepare("t");
+  return { partition, producer };
+}
+
 export interface Result {
   readonly error: TrilogError | null;
   readonly offset: number | null;
@@ -121,8 +128,7 @@ export async function produceAll(
   texts: readonly string[],
   options: ProducerOptions = {},
 ): Promise<Result[]> {
-  const producer = new Producer(partition, options);
-  await producer.prepare("t");
+  const { producer } = await prepared(options, partition);
   const results: Result[] = [];
   let heard = 0;
   for (const [at, text] of texts.entries()) {

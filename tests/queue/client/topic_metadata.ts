@@ -1,4 +1,8 @@
-import type { PartitionMetadata, TopicMetadata } from "../../../lib/queue/protocol/mod.ts";
+import type {
+  ClusterMetadata,
+  PartitionMetadata,
+  TopicMetadata,
+} from "../../../lib/queue/protocol/mod.ts";
 
 /** The topic of that number as managers describe it; `r1` has each partition and leads it, unless `more` differs. */
 export function topicOf(
@@ -21,3 +25,12 @@ export function topicOf(
     })),
   };
 }
+
+/** Of a cluster without topics and servers. */
+export const NO_METADATA: ClusterMetadata = {
+  clusterId: "c",
+  version: 1,
+  topics: [],
+  brokers: [],
+  managers: [],
+};

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Producer } from "../../../lib/queue/client/producer.ts";
-import { FakePartition, numbered } from "./producer_world.ts";
+import { FakePartition, numbered, prepared } from "./producer_world.ts";
 
 Deno.test("messages that are sent while their topic is being looked up stay in order", async () => {
   for (const turns of [0, 20]) {
@@ -26,6 +26,17 @@ Deno.test("messages that are sent while their topic is being looked up stay in o
   }
 });
 
+/** A partition whose topic is found once `delay` has ended. */
+function foundAfter(delay: (partition: FakePartition) => Promise<void>): FakePartition {
+  const partition = new FakePartition();
+  const topic = partition.topic.bind(partition);
+  partition.topic = async (name) => {
+    await delay(partition);
+    return await topic(name);
+  };
+  return partition;
+}
+
 /** A topic whose second partition the managers are asked for; they answer after `answerMs`. */
 function growing(answerMs: number, grows: boolean) {
   const partition = new FakePartition();
@@ -42,9 +53,7 @@ function growing(answerMs: number, grows: boolean) {
 
 Deno.test("messages to an unknown partition hold back only those of that partition", async () => {
   for (const grows of [false, true]) {
-    const partition = growing(5_000, grows);
-    const producer = new Producer(partition, {});
-    await producer.prepare("t");
+    const { partition, producer } = await prepared({}, growing(5_000, grows));
     const unknown = ["a", "b"].map((value) => producer.send("t", { value, partition: 1 }));
     const outcomes = Promise.allSettled(unknown);
     await partition.settle(producer.send("t", { value: "to a known one" }));
@@ -59,9 +68,7 @@ Deno.test("messages to an unknown partition hold back only those of that partiti
 });
 
 Deno.test("a message to a partition that has just become known does not overtake those that waited for it", async () => {
-  const partition = growing(5_000, false);
-  const producer = new Producer(partition, {});
-  await producer.prepare("t");
+  const { partition, producer } = await prepared({}, growing(5_000, false));
   const first = producer.send("t", { value: "first", partition: 1 });
   await partition.settle(partition.wait(10));
   partition.partitionCount = () => 2;
@@ -77,12 +84,7 @@ Deno.test("a message to a partition that has just become known does not overtake
 });
 
 Deno.test("messages that wait for their topic count in the buffer, and are as they were when sent", async () => {
-  const partition = new FakePartition();
-  const topic = partition.topic.bind(partition);
-  partition.topic = async (name) => {
-    await partition.wait(1_000);
-    return await topic(name);
-  };
+  const partition = foundAfter((own) => own.wait(1_000));
   const producer = new Producer(partition, { bufferBytes: 10_000 });
   const value = new Uint8Array(1_000);
   let sent = 0;
@@ -100,13 +102,11 @@ Deno.test("messages that wait for their topic count in the buffer, and are as th
 
 Deno.test("a message waits for its topic as long as a delivery may take, and no longer", async () => {
   for (const awayMs of [20_000, 60_000]) {
-    const partition = new FakePartition();
-    const topic = partition.topic.bind(partition);
-    partition.topic = async (name) => {
-      if (partition.clock.nowMs >= awayMs) return await topic(name);
-      await partition.wait(5_000);
+    const partition = foundAfter(async (own) => {
+      if (own.clock.nowMs >= awayMs) return;
+      await own.wait(5_000);
       throw new TrilogError("unavailable", "Cannot reach the managers: no manager answers");
-    };
+    });
     const producer = new Producer(partition, { deliveryMs: 30_000 });
     const outcome = producer.send("t", { value: "a" }).then(() => "sent", ({ code }) => code);
     await partition.settle(outcome);
@@ -116,12 +116,7 @@ Deno.test("a message waits for its topic as long as a delivery may take, and no 
 });
 
 Deno.test("the time that a message waits for its topic is a part of its delivery time", async () => {
-  const partition = new FakePartition();
-  const topic = partition.topic.bind(partition);
-  partition.topic = async (name) => {
-    await partition.wait(20_000);
-    return await topic(name);
-  };
+  const partition = foundAfter((own) => own.wait(20_000));
   partition.refusal = new TrilogError("unavailable", "Cannot use t/0: no broker");
   const producer = new Producer(partition, { deliveryMs: 30_000 });
   const failedAt: [string, number][] = [];

@@ -128,15 +128,10 @@ const cases: readonly Case[] = [
 
 for (const { name, strategy, members, topics, holders, expected } of cases) {
   Deno.test(`assignment: ${name}`, () => {
-    const result = assign(strategy, members, topics, new Map(Object.entries(holders ?? {})));
-    assertEquals(textOf(result), expected);
-    const other = assign(
-      strategy,
-      [...members].reverse(),
-      topics,
-      new Map(Object.entries(holders ?? {})),
-    );
-    assertEquals(textOf(other), expected, "the members' order does not matter");
+    const divided = (order: readonly Subscriber[]) =>
+      textOf(assign(strategy, order, topics, new Map(Object.entries(holders ?? {}))));
+    assertEquals(divided(members), expected);
+    assertEquals(divided(members.toReversed()), expected, "the members' order does not matter");
   });
 }
 

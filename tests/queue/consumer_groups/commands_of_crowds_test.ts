@@ -7,8 +7,7 @@ import { clusterOf, joining } from "../metadata/fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 
 Deno.test("members of many groups that join together are judged by each other, at one look", () => {
-  const cluster = clusterOf(3, 1);
-  cluster.createTopic("t", 1_024);
+  const cluster = clusterOf(3, 1).withTopic("t", 1_024);
   cluster.run(joinGroup, joining("a", { group: "first" }));
   const groups = cluster.machine.state.groups as Map<string, ConsumerGroup>;
   for (let at = 3; at < limits.groupsPartitions / 1_024; at += 1) {

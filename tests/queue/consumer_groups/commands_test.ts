@@ -23,15 +23,15 @@ import {
   reserveGeneration,
   settleGroups,
 } from "../../../lib/queue/metadata/groups.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { deleteGroup } from "../../../lib/queue/metadata/group_removal.ts";
 import { alterTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf, joining } from "../metadata/fixture.ts";
 import { throwsWith } from "../../refusals.ts";
 
-function clusterWith(partitions: number): Cluster {
-  const cluster = clusterOf(3, 1);
-  cluster.createTopic("t", partitions);
+/** A topic `t`, and a group `g` that these have joined one after the other. */
+function clusterWith(partitions: number, ...members: string[]): Cluster {
+  const cluster = clusterOf(3, 1).withTopic("t", partitions);
+  for (const member of members) cluster.run(joinGroup, joining(member));
   return cluster;
 }
 
@@ -55,8 +55,7 @@ function release(cluster: Cluster, member: string, partition: number, generation
 }
 
 Deno.test("a partition moves only after its owner gave it up, and gets a generation of its own", () => {
-  const cluster = clusterWith(4);
-  cluster.run(joinGroup, joining("a"));
+  const cluster = clusterWith(4, "a");
   assertEquals(ownersOf(cluster), "0:a@1 1:a@1 2:a@1 3:a@1");
   cluster.run(joinGroup, joining("b"));
   assertEquals(ownersOf(cluster), "0:a@1 1:a@1 2:a@1>b 3:a@1>b");
@@ -67,9 +66,7 @@ Deno.test("a partition moves only after its owner gave it up, and gets a generat
 });
 
 Deno.test("a release counts for its member and generation only, and once", () => {
-  const cluster = clusterWith(2);
-  cluster.run(joinGroup, joining("a"));
-  cluster.run(joinGroup, joining("b"));
+  const cluster = clusterWith(2, "a", "b");
   const before = ownersOf(cluster);
   release(cluster, "b", 1, 1);
   release(cluster, "a", 1, 7);
@@ -82,15 +79,13 @@ Deno.test("a release counts for its member and generation only, and once", () =>
 });
 
 Deno.test("a partition given up without need is granted again, under a higher generation", () => {
-  const cluster = clusterWith(1);
-  cluster.run(joinGroup, joining("a"));
+  const cluster = clusterWith(1, "a");
   release(cluster, "a", 0, 1);
   assertEquals(ownersOf(cluster), "0:a@2");
 });
 
 Deno.test("a member that leaves or is expelled releases everything at once to the others", () => {
-  const cluster = clusterWith(3);
-  for (const member of ["a", "b", "c"]) cluster.run(joinGroup, joining(member));
+  const cluster = clusterWith(3, "a", "b", "c");
   release(cluster, "a", 1, 1);
   release(cluster, "a", 2, 1);
   assertEquals(ownersOf(cluster), "0:a@1 1:b@4 2:c@5");
@@ -103,16 +98,13 @@ Deno.test("a member that leaves or is expelled releases everything at once to th
 });
 
 Deno.test("a decision of an earlier term expels no member", () => {
-  const cluster = clusterWith(1);
-  cluster.run(joinGroup, joining("a"));
+  const cluster = clusterWith(1, "a");
   cluster.run(expelMembers, { term: 9, members: [{ group: "g", member: "a" }] });
   assertEquals(group(cluster).members.length, 1);
 });
 
 Deno.test("a move that is not wanted any more is taken back", () => {
-  const cluster = clusterWith(2);
-  cluster.run(joinGroup, joining("a"));
-  cluster.run(joinGroup, joining("b"));
+  const cluster = clusterWith(2, "a", "b");
   assertEquals(ownersOf(cluster), "0:a@1 1:a@1>b");
   cluster.run(leaveGroup, { group: "g", member: "b" });
   assertEquals(ownersOf(cluster), "0:a@1 1:a@1");
@@ -134,8 +126,7 @@ Deno.test("to join again changes nothing, with other topics it divides again", (
 });
 
 Deno.test("topics that change are settled by a command of the leader", () => {
-  const cluster = clusterWith(1);
-  cluster.run(joinGroup, joining("a"));
+  const cluster = clusterWith(1, "a");
   const settled = () => isSettled(cluster.machine.state, group(cluster));
   assert(settled());
   cluster.run(alterTopic, { name: "t", partitions: 2, retentionBytes: null, retentionMs: null });
@@ -152,20 +143,14 @@ Deno.test("topics that change are settled by a command of the leader", () => {
 
 Deno.test("a reset's generation is given while there are no members, above all earlier ones", () => {
   const cluster = clusterWith(1);
-  assertEquals(cluster.run(reserveGeneration, { group: "g", topic: "t" }), {
-    generation: 1,
-    born: 1,
-  });
+  const reserve = () => cluster.run(reserveGeneration, { group: "g", topic: "t" });
+  assertEquals(reserve(), { generation: 1, born: 1 });
   assertEquals(group(cluster).topics, ["t"]);
   cluster.run(joinGroup, joining("a"));
   assertEquals(ownersOf(cluster), "0:a@2");
-  const refused = () => cluster.run(reserveGeneration, { group: "g", topic: "t" });
-  throwsWith("group_not_empty", refused);
+  throwsWith("group_not_empty", reserve);
   cluster.run(leaveGroup, { group: "g", member: "a" });
-  assertEquals(cluster.run(reserveGeneration, { group: "g", topic: "t" }), {
-    generation: 4,
-    born: 1,
-  });
+  assertEquals(reserve(), { generation: 4, born: 1 });
 });
 
 Deno.test("what cannot be is refused by name", () => {
@@ -252,8 +237,7 @@ Deno.test("a named place that returns with other topics is a change for all", ()
 Deno.test("groups and commands from before there were named places are read as without", () => {
   const join = joinGroup.fields.encode(joining("a")) as Packable[];
   assertEquals(joinGroup.fields.decode(join.slice(0, -1), "join"), joining("a"));
-  const cluster = clusterWith(1);
-  cluster.run(joinGroup, joining("a"));
+  const cluster = clusterWith(1, "a");
   const packed = groupCodec.encode(group(cluster)) as Packable[];
   const at = packed.findIndex((field) => Array.isArray(field) && Array.isArray(field[0]));
   const members = packed[at] as Packable[][];
@@ -262,8 +246,7 @@ Deno.test("groups and commands from before there were named places are read as w
 });
 
 Deno.test("a crowd that joins together is divided once, and each is admitted or refused by itself", () => {
-  const cluster = clusterWith(8);
-  cluster.run(joinGroup, joining("a"));
+  const cluster = clusterWith(8, "a");
   const before = group(cluster).generation;
   const joins = [
     { fields: joining("b"), returning: false },
@@ -293,8 +276,7 @@ Deno.test("places that are taken over several times in a command go to the last 
 });
 
 Deno.test("a crowd that leaves together is divided once, and to leave twice does no harm", () => {
-  const cluster = clusterWith(4);
-  for (const member of ["a", "b", "c", "d"]) cluster.run(joinGroup, joining(member));
+  const cluster = clusterWith(4, "a", "b", "c", "d");
   const before = group(cluster).generation;
   const members = ["b", "c", "nobody"].map((member) => ({ group: "g", member }));
   cluster.run(leaveMembers, { members: [...members, { group: "gone", member: "x" }] });
@@ -413,8 +395,7 @@ Deno.test("random groups: once settled every partition has exactly one owner, an
     const cluster = clusterWith(3);
     cluster.createTopic("u", 2);
     cluster.createTopic("v", 4);
-    let twin = new MetadataMachine();
-    twin.restore(cluster.machine.snapshot());
+    let twin = cluster.restored();
     const grants = new Map<string, string>();
     for (let step = 0; step < 80; step += 1) {
       const [command, fields] = draw(random, cluster);
@@ -432,10 +413,7 @@ Deno.test("random groups: once settled every partition has exactly one owner, an
       check(cluster, grants);
       assertEquals(twin.snapshot(), cluster.machine.snapshot(), `seed ${seed} step ${step}`);
       assertEquals(twin.checksum(), cluster.machine.checksum());
-      if (random.chance(0.1)) {
-        twin = new MetadataMachine();
-        twin.restore(cluster.machine.snapshot());
-      }
+      if (random.chance(0.1)) twin = cluster.restored();
     }
     const { state } = cluster.machine;
     moved += [...state.groups.values()].flatMap(({ partitions }) => partitions)

@@ -3,7 +3,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Loss } from "../../../lib/queue/client/consumer_options.ts";
-import { produceToAll, worldWith } from "../client/consumer_world.ts";
+import { produceToAll, worldWithMessages } from "../client/consumer_world.ts";
+import { keeping } from "../partition/support.ts";
 
 const second = 1_000;
 
@@ -15,17 +16,9 @@ function numbered(count: number): string[] {
 Deno.test("beyond the end a consumer fails, or goes on where its options say", async () => {
   for (const onBehind of ["fail", "earliest", "latest"] as const) {
     for (const until of [Infinity, 5]) {
-      await using world = await worldWith(1);
+      await using world = await worldWithMessages(1, 5);
       const partition = world.partition("t", 0);
-      produceToAll(world, 1, 0, 5);
-      const claim = { group: "g", generation: 1, born: 1, member: "kafka" };
-      partition.applier.command({
-        kind: "keep_offset",
-        ...claim,
-        offset: 50,
-        metadata: null,
-        leaderEpoch: null,
-      });
+      partition.applier.command(keeping("g", 50, { born: 1, member: "kafka" }));
       const beyond = world.consume(["t"], { onBehind, until: () => until });
       await world.pass(second);
       if (onBehind === "fail") {
@@ -41,9 +34,8 @@ Deno.test("beyond the end a consumer fails, or goes on where its options say", a
 });
 
 Deno.test("a consumer tells of messages that were lost, and goes on behind them", async () => {
-  await using world = await worldWith(1);
+  await using world = await worldWithMessages(1, 5);
   const partition = world.partition("t", 0);
-  produceToAll(world, 1, 0, 5);
   partition.applier.command({ kind: "advance", offset: 100 });
   produceToAll(world, 1, 5, 1);
   const losses: Loss[] = [];
@@ -54,9 +46,8 @@ Deno.test("a consumer tells of messages that were lost, and goes on behind them"
 });
 
 Deno.test("a group comes to the end though the last messages were aborted", async () => {
-  await using world = await worldWith(1);
+  await using world = await worldWithMessages(1, 3);
   const partition = world.partition("t", 0);
-  produceToAll(world, 1, 0, 3);
   partition.abort(4);
   const member = world.consume(["t"]);
   await world.pass(10 * second);

@@ -7,7 +7,14 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import type { TopicPartition } from "../../../lib/queue/client/consumer_options.ts";
 import { deleteTopicMethod, groupHeartbeatMethod } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith, throwsWith } from "../../refusals.ts";
-import { produceTo, produceToAll, repeatedBy, World, worldWith } from "../client/consumer_world.ts";
+import {
+  produceTo,
+  produceToAll,
+  repeatedBy,
+  World,
+  worldWith,
+  worldWithMessages,
+} from "../client/consumer_world.ts";
 
 const second = 1_000;
 /** No commit tick comes within a test. */
@@ -38,9 +45,7 @@ Deno.test("a partition that fails is heard of within a second, whatever backlog 
   const startedMs = world.clock.monotonicMs();
   await world.until("the error", () => member.end !== null);
   assert(world.clock.monotonicMs() - startedMs < second, "long before the backlog of 100 s ends");
-  assert(member.end instanceof TrilogError);
-  assertEquals(member.end.code, "offset_out_of_range");
-  assert(member.end.message.includes("t/0 at offset 5"), member.end.message);
+  member.assertFailed("offset_out_of_range", "t/0 at offset 5");
   member.iterate();
   const ofOther = () => member.seen.filter(({ partition }) => partition === 1).length;
   await world.until("the backlog", () => ofOther() === 1_000);
@@ -67,23 +72,20 @@ Deno.test("a partition that failed does not hold up the end of the others", asyn
 });
 
 Deno.test("a rebalance in peace repeats nothing, and does not wait for the next commit tick", async () => {
-  await using world = await worldWith(4);
-  for (let partition = 0; partition < 4; partition += 1) produceTo(world, partition, 0, 250);
+  await using world = await worldWithMessages(4, 250);
   const first = world.consume(["t"], NO_TICK);
   await world.until("all messages", () => first.seen.length === 1_000);
   const late = world.consume(["t"], NO_TICK);
   await world.pass(second);
   assertEquals([first.assigned.length, late.assigned.length], [2, 2], "it took less than a second");
-  for (let partition = 0; partition < 4; partition += 1) produceTo(world, partition, 250, 10);
+  produceToAll(world, 4, 250, 10);
   await world.pass(second);
   assertEquals(repeatedBy(first, late), []);
   assertEquals(first.seen.length + late.seen.length, 1_040);
 });
 
 Deno.test("a message in hand when its partition is to go is committed once it is done", async () => {
-  await using world = await worldWith(2);
-  produceTo(world, 0, 0, 20);
-  produceTo(world, 1, 0, 20);
+  await using world = await worldWithMessages(2, 20);
   const first = world.join(["t"], NO_TICK);
   first.iterate(() => sleep(first.process.clock, 300));
   await world.pass(second);
@@ -97,9 +99,7 @@ Deno.test("a message in hand when its partition is to go is committed once it is
 });
 
 Deno.test("a commit whose answers are lost while its partition is to go is repeated until it is done", async () => {
-  await using world = await worldWith(2);
-  produceTo(world, 0, 0, 50);
-  produceTo(world, 1, 0, 50);
+  await using world = await worldWithMessages(2, 50);
   const first = world.consume(["t"], { ...NO_TICK, revokeMs: 60 * second });
   await world.pass(second);
   let lost = 0;
@@ -111,9 +111,7 @@ Deno.test("a commit whose answers are lost while its partition is to go is repea
 });
 
 Deno.test("listeners hear of partitions before their first message and before they go", async () => {
-  await using world = await worldWith(2);
-  produceTo(world, 0, 0, 3);
-  produceTo(world, 1, 0, 3);
+  await using world = await worldWithMessages(2, 3);
   const heard: string[] = [];
   const first = world.join(["t"], {
     autoCommit: false,
@@ -160,8 +158,7 @@ Deno.test("partitions that are another member's already are lost, not revoked", 
 });
 
 Deno.test("what a listener throws is heard of once, and the partitions come and go all the same", async () => {
-  await using world = await worldWith(1);
-  produceTo(world, 0, 0, 3);
+  await using world = await worldWithMessages(1, 3);
   const own = new Error("a fault of the program");
   const member = world.join(["t"], {
     onAssigned: () => {
@@ -215,8 +212,7 @@ Deno.test("a paused partition hands out nothing and stays; resumed it goes on wh
   await world.pass(second);
   member.consumer.pause([{ topic: "t", partition: 0 }]);
   assertEquals(numbersOf(member.consumer.paused), [0]);
-  produceTo(world, 0, 0, 10);
-  produceTo(world, 1, 0, 10);
+  produceToAll(world, 2, 0, 10);
   await world.pass(30 * second);
   assertEquals([...new Set(member.seen.map(({ partition }) => partition))], [1]);
   assertEquals(member.assigned.length, 2);
@@ -229,8 +225,7 @@ Deno.test("a paused partition hands out nothing and stays; resumed it goes on wh
 });
 
 Deno.test("a seek forward skips and is committed, a seek back repeats and commits no less", async () => {
-  await using world = await worldWith(1);
-  produceTo(world, 0, 0, 10);
+  await using world = await worldWithMessages(1, 10);
   const member = world.consume(["t"]);
   await world.pass(second);
   member.consumer.seek("t", 0, 4);
@@ -251,8 +246,7 @@ Deno.test("a seek forward skips and is committed, a seek back repeats and commit
 });
 
 Deno.test("a seek while a message is in hand counts it as done and hands out from there", async () => {
-  await using world = await worldWith(1);
-  produceTo(world, 0, 0, 10);
+  await using world = await worldWithMessages(1, 10);
   const { consumer } = world.join(["t"]);
   const next = async () => textOf((await world.settle(consumer.next()))!.value!);
   assertEquals(await next(), "0:0");
@@ -263,9 +257,7 @@ Deno.test("a seek while a message is in hand counts it as done and hands out fro
 });
 
 Deno.test("onAssigned may seek, so that a program keeps its own positions", async () => {
-  await using world = await worldWith(2);
-  produceTo(world, 0, 0, 10);
-  produceTo(world, 1, 0, 10);
+  await using world = await worldWithMessages(2, 10);
   const member = world.join(["t"], {
     onAssigned: (partitions) => {
       for (const { topic, partition } of partitions) member.consumer.seek(topic, partition, 8);
@@ -279,8 +271,7 @@ Deno.test("onAssigned may seek, so that a program keeps its own positions", asyn
 });
 
 Deno.test("a consumer with an end does not end while a partition is paused before it", async () => {
-  await using world = await worldWith(1);
-  produceTo(world, 0, 0, 3);
+  await using world = await worldWithMessages(1, 3);
   const member = world.consume(["t"], {
     until: () => 3,
     onAssigned: () => sleep(world.clock, 1),
@@ -295,8 +286,7 @@ Deno.test("a consumer with an end does not end while a partition is paused befor
 });
 
 Deno.test("a consumer with an end reads on in a partition that returns from its revocation", async () => {
-  await using world = await worldWith(2);
-  produceToAll(world, 2, 0, 10);
+  await using world = await worldWithMessages(2, 10);
   const untilTen = { until: () => 10 };
   const first = world.join(["t"], {
     ...untilTen,
@@ -313,8 +303,7 @@ Deno.test("a consumer with an end reads on in a partition that returns from its 
 });
 
 Deno.test("a consumer with an end waits until the managers have taken what it released", async () => {
-  await using world = await worldWith(2);
-  produceToAll(world, 2, 0, 10);
+  await using world = await worldWithMessages(2, 10);
   for (const { handlers } of world.managers.servers.values()) {
     const { name, request } = groupHeartbeatMethod;
     const handle = handlers.get(name)!;
@@ -360,14 +349,12 @@ Deno.test("arguments that cannot be used are refused by name", async () => {
 });
 
 Deno.test("a seek beyond the end is an error, and after a seek back commits go on", async () => {
-  await using world = await worldWith(1);
-  produceTo(world, 0, 0, 10);
+  await using world = await worldWithMessages(1, 10);
   const member = world.consume(["t"]);
   await world.pass(second);
   member.consumer.seek("t", 0, 1_000);
   await world.pass(3 * second);
-  assert(member.end instanceof TrilogError);
-  assertEquals(member.end.code, "offset_out_of_range");
+  member.assertFailed("offset_out_of_range");
   member.consumer.seek("t", 0, 8);
   member.iterate();
   produceTo(world, 0, 10, 5);

@@ -1,6 +1,6 @@
 /** The states of a member (`lib/queue/client/group_membership.ts`): each window that is named there. */
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { homeOf } from "../../../lib/queue/client/homes.ts";
@@ -10,6 +10,7 @@ import {
   repeatedBy,
   World,
   worldWith,
+  worldWithMessages,
 } from "../client/consumer_world.ts";
 import { rejectsWith } from "../../refusals.ts";
 
@@ -32,9 +33,11 @@ function claimsOf(world: World, partitions: number): number[] {
   return Array.from({ length: partitions }, (_, at) => world.partition("t", at).claims.length);
 }
 
+/** A claim that fences the group's members. */
+const FENCE = { kind: "claim", group: "g", generation: 1_000, born: 1, member: "another" } as const;
+
 Deno.test("joining: a join whose answer is lost is repeated under the same name", async () => {
-  await using world = await worldWith(1);
-  produceToAll(world, 1, 0, 3);
+  await using world = await worldWithMessages(1, 3);
   const lost = loseFirst(world, "manager.join_group", 2);
   const member = world.consume(["t"]);
   await world.until("the messages", () => member.seen.length === 3);
@@ -60,8 +63,7 @@ Deno.test("joining: a consumer that was never asked for a message joins nothing"
 });
 
 Deno.test("assigned: a claim whose answer is lost is repeated, and nothing is skipped", async () => {
-  await using world = await worldWith(1);
-  produceToAll(world, 1, 0, 3);
+  await using world = await worldWithMessages(1, 3);
   const lost = loseFirst(world, "broker.claim", 2);
   const member = world.consume(["t"]);
   await world.until("the messages", () => member.seen.length === 3);
@@ -80,8 +82,7 @@ Deno.test("assigned: lost heartbeats within the session change nothing", async (
 });
 
 Deno.test("revoking: a partition that returns before it was released goes on where it was", async () => {
-  await using world = await worldWith(2);
-  produceToAll(world, 2, 0, 4);
+  await using world = await worldWithMessages(2, 4);
   const first = world.consume(["t"], { autoCommit: false, revokeMs: 60 * second });
   await world.until("the messages", () => first.seen.length === 8);
   const late = world.consume(["t"]);
@@ -96,8 +97,7 @@ Deno.test("revoking: a partition that returns before it was released goes on whe
 });
 
 Deno.test("revoking: a release whose answer is lost is repeated by the next heartbeat", async () => {
-  await using world = await worldWith(2);
-  produceToAll(world, 2, 0, 4);
+  await using world = await worldWithMessages(2, 4);
   const first = world.consume(["t"]);
   await world.until("the messages", () => first.seen.length === 8);
   const late = world.join(["t"]);
@@ -111,8 +111,7 @@ Deno.test("revoking: a release whose answer is lost is repeated by the next hear
 });
 
 Deno.test("revoking: a program that does not return in time loses the partition after revokeMs", async () => {
-  await using world = await worldWith(2);
-  produceToAll(world, 2, 0, 4);
+  await using world = await worldWithMessages(2, 4);
   const first = world.join(["t"], { revokeMs: second });
   // One message is in hand for good.
   await world.settle(first.consumer.next());
@@ -122,19 +121,17 @@ Deno.test("revoking: a program that does not return in time loses the partition 
 });
 
 Deno.test("fenced: a partition's fence is heard of before the managers say anything", async () => {
-  await using world = await worldWith(1);
-  produceToAll(world, 1, 0, 4);
+  await using world = await worldWithMessages(1, 4);
   const member = world.consume(["t"], { autoCommit: false });
   await world.until("the messages", () => member.seen.length === 4);
   const partition = world.partition("t", 0);
-  partition.run({ kind: "claim", group: "g", generation: 1_000, born: 1, member: "another" });
+  partition.run(FENCE);
   const error = await assertRejects(() => world.settle(member.consumer.commit()), TrilogError);
   assertEquals([error.code, partition.committed(), member.assigned], ["fenced", null, []]);
 });
 
 Deno.test("fenced: a commit is refused after an expulsion, also where commits are made by themselves", async () => {
-  await using world = await worldWith(1);
-  produceToAll(world, 1, 0, 4);
+  await using world = await worldWithMessages(1, 4);
   const member = world.join(["t"], { autoCommitMs: 60 * second, sessionTimeoutMs: 2 * second });
   await world.settle(member.consumer.next());
   member.process.pause();
@@ -161,8 +158,7 @@ Deno.test("a consumer that cannot go on leaves no timers behind, though it is no
 });
 
 Deno.test("left: a leave whose answer is lost has left, and stop ends all the same", async () => {
-  await using world = await worldWith(1);
-  produceToAll(world, 1, 0, 4);
+  await using world = await worldWithMessages(1, 4);
   const member = world.consume(["t"]);
   await world.until("the messages", () => member.seen.length === 4);
   world.loses = (method) => method === "manager.leave_group";
@@ -171,25 +167,16 @@ Deno.test("left: a leave whose answer is lost has left, and stop ends all the sa
 });
 
 Deno.test("left: where the commit at the end fails, stop says so and has left", async () => {
-  await using world = await worldWith(1);
-  produceToAll(world, 1, 0, 4);
+  await using world = await worldWithMessages(1, 4);
   const member = world.consume(["t"]);
   await world.until("the messages", () => member.seen.length === 4);
-  const fence = {
-    kind: "claim",
-    group: "g",
-    generation: 1_000,
-    born: 1,
-    member: "another",
-  } as const;
-  world.partition("t", 0).run(fence);
+  world.partition("t", 0).run(FENCE);
   const error = await assertRejects(() => world.settle(member.consumer.stop()), TrilogError);
   assertEquals([error.code, membersOf(world)], ["fenced", []]);
 });
 
 Deno.test("left: nothing of a consumer that was stopped waits for anything any more", async () => {
-  await using world = await worldWith(2);
-  produceToAll(world, 2, 0, 4);
+  await using world = await worldWithMessages(2, 4);
   const member = world.consume(["t"]);
   await world.pass(second);
   await world.settle(member.consumer.stop());
@@ -200,8 +187,7 @@ Deno.test("left: nothing of a consumer that was stopped waits for anything any m
 });
 
 Deno.test("an instance that restarts takes its partitions back, and no others move", async () => {
-  await using world = await worldWith(4);
-  produceToAll(world, 4, 0, 10);
+  await using world = await worldWithMessages(4, 10);
   const first = world.consume(["t"], { instanceId: "one" });
   const other = world.consume(["t"], { instanceId: "two" });
   await world.until("the messages", () => first.seen.length + other.seen.length === 40);
@@ -222,8 +208,7 @@ Deno.test("an instance that restarts takes its partitions back, and no others mo
 });
 
 Deno.test("an instance that stops keeps its partitions, but not those on their way to others", async () => {
-  await using world = await worldWith(2);
-  produceToAll(world, 2, 0, 4);
+  await using world = await worldWithMessages(2, 4);
   const options = { autoCommit: false, revokeMs: 60 * second, sessionTimeoutMs: 60 * second };
   const first = world.consume(["t"], { ...options, instanceId: "one" });
   await world.until("the messages", () => first.seen.length === 8);
@@ -258,8 +243,7 @@ Deno.test("an instance that leaves for good releases its partitions at once", as
 
 Deno.test("fenced: of two processes with one instance the older one ends, however long it slept", async () => {
   for (const sleptMs of [0, 5 * second]) {
-    await using world = await worldWith(2);
-    produceToAll(world, 2, 0, 5);
+    await using world = await worldWithMessages(2, 5);
     const options = { instanceId: "one", sessionTimeoutMs: 3 * second };
     const older = world.consume(["t"], options);
     await world.until("the messages", () => older.seen.length === 10);
@@ -271,9 +255,8 @@ Deno.test("fenced: of two processes with one instance the older one ends, howeve
     await world.until("the new one", () => newer.assigned.length === 2);
     older.process.goOn();
     await world.until("the end of the older one", () => older.end !== null);
-    assert(older.end instanceof TrilogError);
-    assertEquals([older.end.code, older.assigned], ["fenced", []]);
-    assert(older.end.message.includes("instance one of group g"), older.end.message);
+    older.assertFailed("fenced", "instance one of group g");
+    assertEquals(older.assigned, []);
     await world.pass(10 * second);
     assertEquals([newer.assigned.length, newer.end], [2, null], "it does not return");
     await rejectsWith("fenced", () => world.settle(older.consumer.next()));

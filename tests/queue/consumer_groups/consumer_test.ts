@@ -5,9 +5,15 @@ import {
   type ConsumerOptions,
   consumerSettings,
 } from "../../../lib/queue/client/consumer_options.ts";
-import { alterTopicMethod, deleteTopicMethod } from "../../../lib/queue/protocol/mod.ts";
+import { deleteTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../refusals.ts";
-import { GROUP, type Member, produceToAll, worldWith } from "../client/consumer_world.ts";
+import {
+  GROUP,
+  type Member,
+  produceToAll,
+  worldWith,
+  worldWithMessages,
+} from "../client/consumer_world.ts";
 
 const second = 1_000;
 
@@ -28,8 +34,7 @@ function expected(partitions: number, count: number): string[] {
 }
 
 Deno.test("a consumer alone gets everything in order, and stop commits it", async () => {
-  await using world = await worldWith(3);
-  produceToAll(world, 3, 0, 10);
+  await using world = await worldWithMessages(3, 10);
   const member = world.consume(["t"]);
   await world.pass(2 * second);
   produceToAll(world, 3, 10, 5);
@@ -60,8 +65,7 @@ Deno.test("the message in hand is not committed until the next one is asked for"
 });
 
 Deno.test("members divide the partitions, and those that stay are not claimed again", async () => {
-  await using world = await worldWith(4);
-  produceToAll(world, 4, 0, 5);
+  await using world = await worldWithMessages(4, 5);
   const first = world.consume(["t"]);
   await world.pass(2 * second);
   const second_ = world.consume(["t"]);
@@ -84,8 +88,7 @@ Deno.test("members divide the partitions, and those that stay are not claimed ag
 });
 
 Deno.test("a killed member's partitions move within its session, from what it had committed", async () => {
-  await using world = await worldWith(2);
-  produceToAll(world, 2, 0, 10);
+  await using world = await worldWithMessages(2, 10);
   const options = { sessionTimeoutMs: 4 * second, autoCommit: false };
   const victim = world.consume(["t"], options);
   const other = world.consume(["t"], options);
@@ -123,8 +126,7 @@ Deno.test("who waits for a killed member gets its messages, though the coordinat
 });
 
 Deno.test("a member paused past its session cannot commit, and returns as another", async () => {
-  await using world = await worldWith(1);
-  produceToAll(world, 1, 0, 10);
+  await using world = await worldWithMessages(1, 10);
   const options = { sessionTimeoutMs: 2 * second, autoCommit: false };
   const paused = world.consume(["t"], options);
   await world.pass(second);
@@ -145,8 +147,7 @@ Deno.test("a member paused past its session cannot commit, and returns as anothe
 });
 
 Deno.test("after a pause a member hands out nothing that it had fetched and lost meanwhile", async () => {
-  await using world = await worldWith(1);
-  produceToAll(world, 1, 0, 10);
+  await using world = await worldWithMessages(1, 10);
   const options = { sessionTimeoutMs: 2 * second, autoCommitMs: 100 };
   const paused = world.join(["t"], options);
   paused.iterate(() => sleep(paused.process.clock, 200));
@@ -168,8 +169,7 @@ Deno.test("after a pause a member hands out nothing that it had fetched and lost
 });
 
 Deno.test("a short nap of a member delays what it hands out by one question", async () => {
-  await using world = await worldWith(1);
-  produceToAll(world, 1, 0, 10);
+  await using world = await worldWithMessages(1, 10);
   const napping = world.join(["t"], { sessionTimeoutMs: 10 * second });
   napping.iterate(() => sleep(napping.process.clock, 200));
   await world.pass(900);
@@ -181,8 +181,7 @@ Deno.test("a short nap of a member delays what it hands out by one question", as
 });
 
 Deno.test("a partition that moves waits until what was handed out of it is committed", async () => {
-  await using world = await worldWith(2);
-  produceToAll(world, 2, 0, 4);
+  await using world = await worldWithMessages(2, 4);
   const options = { autoCommit: false, revokeMs: 5 * second };
   const first = world.consume(["t"], options);
   await world.pass(second);
@@ -196,8 +195,7 @@ Deno.test("a partition that moves waits until what was handed out of it is commi
 });
 
 Deno.test("a member that does not commit in time loses the partition and gets an error", async () => {
-  await using world = await worldWith(2);
-  produceToAll(world, 2, 0, 4);
+  await using world = await worldWithMessages(2, 4);
   const options = { autoCommit: false, revokeMs: second };
   const first = world.consume(["t"], options);
   await world.pass(second);
@@ -210,8 +208,7 @@ Deno.test("a member that does not commit in time loses the partition and gets an
 
 Deno.test("behind the trim a consumer ends with a clear error, or goes on where its options say", async () => {
   for (const onBehind of ["fail", "earliest", "latest"] as const) {
-    await using world = await worldWith(1);
-    produceToAll(world, 1, 0, 5);
+    await using world = await worldWithMessages(1, 5);
     const first = world.consume(["t"]);
     await world.pass(second);
     await world.settle(first.consumer.stop());
@@ -223,13 +220,8 @@ Deno.test("behind the trim a consumer ends with a clear error, or goes on where 
     produceToAll(world, 1, 15, 1);
     await world.pass(second);
     if (onBehind === "fail") {
-      assert(behind.end instanceof TrilogError);
-      assertEquals(behind.end.code, "offset_out_of_range");
-      assert(/t\/0 at offset 5 for group g/.test(behind.end.message), behind.end.message);
-    } else {
-      const from = onBehind === "earliest" ? 10 : 15;
-      assertEquals(behind.values, expected(1, 16).slice(from));
-    }
+      behind.assertFailed("offset_out_of_range", "t/0 at offset 5 for group g");
+    } else assertEquals(behind.values, expected(1, 16).slice(onBehind === "earliest" ? 10 : 15));
   }
 });
 
@@ -242,8 +234,7 @@ Deno.test("the earlier name of onBehind means the same, unless both are given", 
 });
 
 Deno.test("a member that starts at the latest message commits that at once, so nothing is skipped", async () => {
-  await using world = await worldWith(1);
-  produceToAll(world, 1, 0, 5);
+  await using world = await worldWithMessages(1, 5);
   const options = { from: "latest", autoCommit: false, sessionTimeoutMs: second } as const;
   const first = world.consume(["t"], options);
   await world.pass(second / 2);
@@ -256,8 +247,7 @@ Deno.test("a member that starts at the latest message commits that at once, so n
 });
 
 Deno.test("a consumer with an end stops there, across the partitions it owns", async () => {
-  await using world = await worldWith(3);
-  produceToAll(world, 3, 0, 5);
+  await using world = await worldWithMessages(3, 5);
   produceToAll(world, 3, 5, 5);
   const member = world.consume(["t"], { until: (_, partition) => partition === 2 ? 0 : 7 });
   await world.pass(2 * second);
@@ -271,13 +261,7 @@ Deno.test("partitions that are added are consumed, and those of a topic that is 
   await using world = await worldWith(1);
   const member = world.consume(["t"]);
   await world.pass(second);
-  await world.managers.ask(alterTopicMethod, {
-    requestId: "alter",
-    name: "t",
-    partitions: 3,
-    retentionBytes: null,
-    retentionMs: null,
-  });
+  await world.addPartitions("t", 3);
   produceToAll(world, 3, 0, 2);
   await world.pass(second);
   assertEquals(allValues([member]), expected(3, 2));
@@ -319,8 +303,7 @@ Deno.test("a topic that does not exist is an error of the next request for a mes
 Deno.test("consuming goes on while no manager leads, and a new leader expels no member with heartbeats", async () => {
   await using world = await worldWith(2);
   const options = { sessionTimeoutMs: 3 * second };
-  const members = [world.join(["t"], options), world.join(["t"], options)];
-  for (const member of members) member.iterate();
+  const members = [world.consume(["t"], options), world.consume(["t"], options)];
   await world.pass(second);
   const claims = () => [0, 1].map((number) => world.partition("t", number).claims.length);
   const before = claims();
@@ -335,15 +318,11 @@ Deno.test("consuming goes on while no manager leads, and a new leader expels no 
 });
 
 Deno.test("a leader that dies during a rebalance leaves it to the next one", async () => {
-  await using world = await worldWith(6);
-  produceToAll(world, 6, 0, 20);
-  const members = [world.join(["t"])];
-  members[0].iterate();
+  await using world = await worldWithMessages(6, 20);
+  const members = [world.consume(["t"])];
   await world.pass(second);
   for (let round = 0; round < 4; round += 1) {
-    const member = world.join(["t"]);
-    members.push(member);
-    member.iterate();
+    members.push(world.consume(["t"]));
     await world.pass(3);
     world.managers.elect(null);
     await world.pass(300);
@@ -375,10 +354,7 @@ Deno.test("members that come and go in an orderly way deliver each message exact
       produced += 5;
       await world.pass(random.below(400));
     }
-    if (active.length === 0) {
-      active.push(world.join(["t"]));
-      active[0].iterate();
-    }
+    if (active.length === 0) world.consume(["t"]);
     await world.pass(10 * second);
     assertEquals(allValues(world.members), expected(12, produced), `seed ${seed}`);
   }

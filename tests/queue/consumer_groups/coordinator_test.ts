@@ -10,7 +10,7 @@ import {
   leaveGroupMethod,
   reserveGenerationMethod,
 } from "../../../lib/queue/protocol/mod.ts";
-import { verifiersOf } from "../metadata/fixture.ts";
+import { groupOf, joinRequest, verifiersOf } from "../metadata/fixture.ts";
 import { managersOfGroups, second } from "../manager/manager_fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 import { rejectsWith } from "../../refusals.ts";
@@ -20,21 +20,12 @@ Deno.test("large groups in which nothing changes leave the leading manager its t
   const topics = Array.from({ length: 64 }, (_, at) => `t${at}`);
   for (const topic of topics) await managers.createTopic(topic, undefined, 16);
   const { state } = managers.servers.get("m1")!.machine;
-  const members = Array.from({ length: 512 }, (_, at) => ({
-    id: `m${at}`,
-    client: "",
-    topics,
-    sessionTimeoutMs: 300 * second,
-    joinedAtMs: 0,
-    instance: null,
-  }));
   const partitions = state.sortedTopics().flatMap((topic) =>
     topic.partitions.map(({ groupId }) => ({ groupId, owner: "m0", generation: 1, target: "m0" }))
   );
-  const dates = { born: 1, generation: 1, createdAtMs: 0, changedAtMs: 0 };
-  const group = { strategy: "range", topics, members, partitions, ...dates } as const;
+  const group = { ...groupOf("g", idsOf(512), topics, 300 * second), partitions };
   const groups = state.groups as Map<string, ConsumerGroup>;
-  for (let at = 0; at < 50; at += 1) groups.set(`g${at}`, { name: `g${at}`, ...group });
+  for (let at = 0; at < 50; at += 1) groups.set(`g${at}`, { ...group, name: `g${at}` });
   managers.tellOfGroups();
   const startMs = processorMs();
   await managers.pass(10 * second);
@@ -43,33 +34,20 @@ Deno.test("large groups in which nothing changes leave the leading manager its t
   assert(tookMs < 4_000, `${Math.round(tookMs)} ms`);
 });
 
-/** A group as it was before its topics got their partitions. */
-function undivided(name: string, members: number, topics: readonly string[]): ConsumerGroup {
-  return {
-    name,
-    strategy: "range",
-    born: 1,
-    generation: 1,
-    topics,
-    members: Array.from({ length: members }, (_, at) => ({
-      id: `m${at}`,
-      client: "",
-      topics,
-      sessionTimeoutMs: 10 * second,
-      joinedAtMs: 0,
-      instance: null,
-    })),
-    partitions: [],
-    createdAtMs: 0,
-    changedAtMs: 0,
-  };
+function idsOf(members: number): string[] {
+  return Array.from({ length: members }, (_, at) => `m${at}`);
+}
+
+/** Of a member that may name topics which are not there. */
+function returning(group: string, topics: readonly string[]) {
+  return joinRequest("m", { group, topics, returning: true });
 }
 
 Deno.test("members that fall silent together are expelled together, and their group divided once", async () => {
   using managers = await managersOfGroups();
   await managers.createTopic("t", undefined, 16);
   for (const { machine } of managers.servers.values()) {
-    (machine.state.groups as Map<string, ConsumerGroup>).set("g", undivided("g", 100, ["t"]));
+    (machine.state.groups as Map<string, ConsumerGroup>).set("g", groupOf("g", idsOf(100), ["t"]));
   }
   managers.tellOfGroups();
   const { state } = managers.servers.get("m1")!.machine;
@@ -86,7 +64,7 @@ Deno.test("many large groups are divided a few at a time when their topics chang
   await managers.pass(second);
   for (const { machine } of managers.servers.values()) {
     const groups = machine.state.groups as Map<string, ConsumerGroup>;
-    for (let at = 0; at < 30; at += 1) groups.set(`g${at}`, undivided(`g${at}`, 1, ["t"]));
+    for (let at = 0; at < 30; at += 1) groups.set(`g${at}`, groupOf(`g${at}`, idsOf(1), ["t"]));
   }
   managers.tellOfGroups();
   const { groups } = managers.servers.get("m1")!.machine.state;
@@ -101,9 +79,8 @@ Deno.test("many large groups are divided a few at a time when their topics chang
 Deno.test("attack: heartbeats are held whose callers have gone", async () => {
   using managers = await managersOfGroups();
   await managers.createTopic("t");
-  const joining = { group: "g", member: "m", client: "", topics: ["t"], instance: null };
-  const how = { strategy: "range", sessionTimeoutMs: 60 * second, returning: true } as const;
-  const { generation } = await managers.ask(joinGroupMethod, { ...joining, ...how });
+  const joining = { ...returning("g", ["t"]), sessionTimeoutMs: 60 * second };
+  const { generation } = await managers.ask(joinGroupMethod, joining);
   const caller = new AbortController();
   managers.signal = caller.signal;
   const beat = { group: "g", member: "m", generation, released: [], instance: null };
@@ -119,11 +96,8 @@ Deno.test("attack: members that come or release together make a command that no 
   using managers = await managersOfGroups();
   await managers.createTopic("t");
   const names = Array.from({ length: 63 }, (_, at) => `${at}`.padEnd(limits.nameCharacters, "x"));
-  const join = (group: string, topics = names) => {
-    const how = { strategy: "range", sessionTimeoutMs: 10 * second, returning: true } as const;
-    const joining = { group, member: "m", client: "", topics: ["t", ...topics], instance: null };
-    return managers.call(joinGroupMethod, { ...joining, ...how });
-  };
+  const join = (group: string, topics = names) =>
+    managers.call(joinGroupMethod, returning(group, ["t", ...topics]));
   const groups = Array.from({ length: 100 }, (_, at) => `g${at}`);
   await managers.clock.settle(Promise.all(groups.map((group) => join(group))));
   assertEquals(managers.servers.get("m2")!.machine.state.groups.size, groups.length);
@@ -151,27 +125,19 @@ Deno.test("attack: members that say much fill the memory of the managers", async
   await managers.createTopic("t");
   const { state } = managers.servers.get("m1")!.machine;
   const long = "x".repeat(limits.nameCharacters);
-  const large = undivided("large", 500, Array(64).fill(long));
+  const large = groupOf("large", idsOf(500), Array(64).fill(long));
   const groups = state.groups as Map<string, ConsumerGroup>;
   for (let at = 0; at < 9; at += 1) groups.set(`g${at}`, { ...large, name: `g${at}` });
-  const join = (group: string, topics: readonly string[]) => {
-    const how = { strategy: "range", sessionTimeoutMs: 10 * second, returning: true } as const;
-    const joining = { group, member: "m", client: "", topics, instance: null };
-    return managers.ask(joinGroupMethod, { ...joining, ...how });
-  };
-  await join("small", ["t"]);
-  await rejectsWith("too_many_groups", () => join("g0", ["t"]));
+  const join = (group: string) => managers.ask(joinGroupMethod, returning(group, ["t"]));
+  await join("small");
+  await rejectsWith("too_many_groups", () => join("g0"));
 });
 
 Deno.test("attack: members that join at once say more than the managers can keep", async () => {
   using managers = await managersOfGroups();
   await managers.createTopic("t");
   const topics = Array.from({ length: 64 }, (_, at) => `${at}`.padEnd(limits.nameCharacters, "x"));
-  const join = (at: number) => {
-    const how = { strategy: "range", sessionTimeoutMs: 10 * second, returning: true } as const;
-    const joining = { group: `g${at}`, member: "m", client: "", topics, instance: null };
-    return managers.call(joinGroupMethod, { ...joining, ...how });
-  };
+  const join = (at: number) => managers.call(joinGroupMethod, returning(`g${at}`, topics));
   const joins = Array.from({ length: 1_200 }, (_, at) => join(at));
   const outcomes = await managers.clock.settle(Promise.allSettled(joins));
   const refused = outcomes.filter((outcome) => outcome.status === "rejected");
@@ -195,9 +161,7 @@ Deno.test("a member is admitted or refused by the newest rights", async () => {
     const change = { requestId: `${granted}`, user: "alice", grant, granted };
     await managers.ask(grantMethod, change, "m2");
     managers.principal = { kind: "user", name: "alice" };
-    const member = { group: "g", member: "a", client: "", topics: ["logs"], instance: null };
-    const session = { strategy: "range", sessionTimeoutMs: 10_000, returning: false } as const;
-    return await managers.ask(joinGroupMethod, { ...member, ...session }, manager)
+    return await managers.ask(joinGroupMethod, joinRequest("a", { topics: ["logs"] }), manager)
       .then(() => "joined", (thrown) => toTrilogError(thrown).code);
   };
   assertEquals(await joinAfter(true, "m3"), "not_leader");
@@ -230,15 +194,7 @@ Deno.test("a member leaves twice without harm, but no group that does not exist"
   const member = { group: "g", member: "a" };
   const refused = await rejectsWith("no_such_group", () => managers.ask(leaveGroupMethod, member));
   assertEquals(refused.message, "Cannot leave group g: there is no such group");
-  const joined = await managers.ask(joinGroupMethod, {
-    ...member,
-    client: "",
-    topics: ["t"],
-    strategy: "range",
-    sessionTimeoutMs: 10 * second,
-    instance: null,
-    returning: false,
-  });
+  const joined = await managers.ask(joinGroupMethod, joinRequest("a"));
   const left = await managers.ask(leaveGroupMethod, member);
   assert(left.generation > joined.generation);
   assertEquals(await managers.ask(leaveGroupMethod, member), left);

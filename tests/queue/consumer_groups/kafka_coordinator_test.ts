@@ -14,6 +14,7 @@ import type { ConsumerGroup, KafkaGroup } from "../../../lib/queue/metadata/grou
 import { assignmentOf, KafkaMembers, type Member } from "../manager/kafka_group_fixture.ts";
 import { second } from "../manager/manager_fixture.ts";
 import { processorMs } from "../../processor_time.ts";
+import { joinRequest } from "../metadata/fixture.ts";
 
 /** Members `a`, `b`, ... that are all in one stable generation, `a` being its leader. */
 async function stable(members: KafkaMembers, ids: string): Promise<Member[]> {
@@ -33,14 +34,11 @@ Deno.test("members of a new group are gathered, and the leader's assignment reac
   assertEquals(joins.map(({ leader }) => leader), ["a", "a", "a"]);
   assertEquals(joins.map(({ protocol }) => protocol), ["range", "range", "range"]);
   assertEquals(joins.map((join) => join.members.map(({ id }) => id)), [["a", "b", "c"], [], []]);
-  assertEquals(await members.together([a.heartbeat(), a.heartbeat(true)]), [
-    "none",
-    "rebalance_in_progress",
-  ]);
+  assertEquals(await members.standing(a), ["none", "rebalance_in_progress"]);
   const given = { a: assignmentOf(0, 1), b: assignmentOf(2), c: assignmentOf() };
   const answers = await members.together([b.sync(), c.sync(), a.sync(given)]);
   assertEquals(answers.map(({ assignment }) => assignment), [given.b, given.c, given.a]);
-  assertEquals(await members.together([b.heartbeat(), b.heartbeat(true)]), ["none", "none"]);
+  assertEquals(await members.standing(b), ["none", "none"]);
   assertEquals((await members.view()).topics, ["t"]);
 });
 
@@ -51,18 +49,12 @@ Deno.test("a member that comes has the others join again, in a later generation"
   const c = members.member("c");
   const joining = c.takePart();
   await members.managers.pass(200);
-  assertEquals(await members.together([a.heartbeat(), a.heartbeat(true)]), [
-    "rebalance_in_progress",
-    "none",
-  ]);
+  assertEquals(await members.standing(a), ["rebalance_in_progress", "none"]);
   const shares = await members.together([joining, a.takePart(), b.takePart()]);
   assertEquals(new Set(shares.map((share) => share.at(-1))), new Set([0, 1, 2]));
   assert(c.generation > before && a.generation === c.generation);
   a.generation = before;
-  assertEquals(await members.together([a.heartbeat(), a.heartbeat(true)]), [
-    "illegal_generation",
-    "illegal_generation",
-  ]);
+  assertEquals(await members.standing(a), ["illegal_generation", "illegal_generation"]);
 });
 
 Deno.test("the partitions of a member that left go to the others, though the manager dies then", async () => {
@@ -113,14 +105,11 @@ Deno.test("a silent member is expelled after its session timeout, by a new manag
     if (leader !== members.managers.leader) members.managers.elect(leader);
     for (let beat = 0; beat < 3; beat += 1) {
       await members.managers.pass(3 * second);
-      assertEquals(await members.together([a.heartbeat()]), ["none"]);
+      assertEquals(await members.heartbeats(a), ["none"]);
     }
   }
   await members.managers.pass(2 * second);
-  assertEquals(await members.together([a.heartbeat(), b.heartbeat()]), [
-    "rebalance_in_progress",
-    "unknown_member",
-  ]);
+  assertEquals(await members.heartbeats(a, b), ["rebalance_in_progress", "unknown_member"]);
   await members.together([a.takePart()]);
   assertEquals((await members.view()).members.map(({ id }) => id), ["a"]);
 });
@@ -131,12 +120,12 @@ Deno.test("a member that lives but does not join again is dropped after the reba
   const joining = members.member("c").takePart();
   const rejoining = a.takePart();
   for (let beat = 0; beat < 6; beat += 1) {
-    assertEquals(await members.together([b.heartbeat()]), ["rebalance_in_progress"]);
+    assertEquals(await members.heartbeats(b), ["rebalance_in_progress"]);
     await members.managers.pass(5 * second);
   }
   await members.together([joining, rejoining]);
   assertEquals((await members.view()).members.map(({ id }) => id).sort(), ["a", "c"]);
-  assertEquals(await members.together([b.heartbeat()]), ["unknown_member"]);
+  assertEquals(await members.heartbeats(b), ["unknown_member"]);
 });
 
 Deno.test("the leader that joins again has the partitions divided again; others change nothing", async () => {
@@ -151,7 +140,7 @@ Deno.test("the leader that joins again has the partitions divided again; others 
   b.metadata = "another subscription";
   const changed = b.takePart();
   await members.managers.pass(100);
-  assertEquals(await members.together([a.heartbeat()]), ["rebalance_in_progress"]);
+  assertEquals(await members.heartbeats(a), ["rebalance_in_progress"]);
   await members.together([changed, a.takePart()]);
 });
 
@@ -164,22 +153,14 @@ Deno.test("a member of another kind is refused, whichever came first", async () 
   assertEquals(await refusal({ protocols: ["sticky"] }), "inconsistent_protocol");
   assertEquals(await refusal({ isNew: false }), "unknown_member");
   const { managers } = members;
-  const own = {
-    member: "own",
-    client: "",
-    topics: ["t"],
-    returning: false,
-    strategy: "range",
-    sessionTimeoutMs: 10 * second,
-    instance: null,
-  } as const;
-  await assertRejects(() => managers.ask(joinGroupMethod, { group: "g", ...own }), TrilogError);
+  const own = joinRequest("own");
+  await assertRejects(() => managers.ask(joinGroupMethod, own), TrilogError);
   const reserve = { requestId: "r1", group: "g", topic: "t" };
   await assertRejects(() => managers.ask(reserveGenerationMethod, reserve), TrilogError);
   const removal = { requestId: "r2", group: "g" };
   await assertRejects(() => managers.ask(deleteGroupMethod, removal), TrilogError);
   await members.together([a.leave()]);
-  await managers.ask(joinGroupMethod, { group: "g", ...own });
+  await managers.ask(joinGroupMethod, own);
   assertEquals(await refusal({}), "inconsistent_protocol");
   await managers.ask(leaveGroupMethod, { group: "g", member: "own" });
   assertEquals(await refusal({}), "none");
@@ -245,7 +226,7 @@ Deno.test("attack: large groups that are formed at the same time", async () => {
   );
   const formed = joins.filter(({ refusal }) => refusal === "none").length;
   assert(formed > 10 && formed < 25, `${formed} groups`);
-  assertEquals(await members.together([a.heartbeat()]), ["none"]);
+  assertEquals(await members.heartbeats(a), ["none"]);
 });
 
 Deno.test("a group has no more members than it may, though they come at the same time", async () => {
@@ -361,10 +342,7 @@ Deno.test("a member that restarts under its instance's name gets what it had at 
   const [join] = await members.together([again.join()]);
   assertEquals([join.generation, join.members], [a.generation, []]);
   assertEquals((await members.together([again.sync()]))[0].assignment, before);
-  assertEquals(await members.together([a.heartbeat(), b.heartbeat()]), [
-    "none",
-    "fenced_instance",
-  ]);
+  assertEquals(await members.heartbeats(a, b), ["none", "fenced_instance"]);
   const [leader] = await members.together([members.member("a2", { instance: "one" }).join()]);
   assert(leader.leader !== "a2", "it does not divide the partitions again");
 });

@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { groupAnswer } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { orCode } from "../../refusals.ts";
-import { Applier, keptBy } from "../partition/support.ts";
+import { Applier, keeping, keptBy } from "../partition/support.ts";
 
 /** A machine and what Kafka clients do to it. */
 function started() {
@@ -10,16 +10,9 @@ function started() {
   const applier = new Applier(machine);
   const keep = (generation: number, offset: number | null, metadata: string | null = null) =>
     orCode(() =>
-      groupAnswer.decode(applier.command({
-        kind: "keep_offset",
-        group: "g",
-        born: 1,
-        generation,
-        member: "kafka",
-        offset,
-        metadata,
-        leaderEpoch: null,
-      }))
+      groupAnswer.decode(
+        applier.command(keeping("g", offset, { born: 1, generation, member: "kafka", metadata })),
+      )
     );
   const claim = (generation: number, member: string) =>
     orCode(() =>

@@ -1,29 +1,14 @@
 import { assertEquals } from "@std/assert";
 import { GroupLiveness } from "../../../lib/queue/members/group_liveness.ts";
 import type { ConsumerGroup } from "../../../lib/queue/metadata/group_records.ts";
+import { groupOf } from "../metadata/fixture.ts";
 
 const LOOK_MS = 250;
 
-function groupsOf(...members: [id: string, sessionTimeoutMs: number][]) {
-  const group: ConsumerGroup = {
-    name: "g",
-    strategy: "range",
-    born: 1,
-    generation: 1,
-    topics: [],
-    members: members.map(([id, sessionTimeoutMs]) => ({
-      id,
-      client: "",
-      topics: [],
-      sessionTimeoutMs,
-      joinedAtMs: 0,
-      instance: null,
-    })),
-    partitions: [],
-    createdAtMs: 0,
-    changedAtMs: 0,
-  };
-  return new Map([["g", group]]);
+/** A group `g` of members with their session timeouts. */
+function groupsOf(...sessions: [id: string, sessionTimeoutMs: number][]) {
+  const members = sessions.flatMap(([id, timeoutMs]) => groupOf("g", [id], [], timeoutMs).members);
+  return new Map([["g", { ...groupOf("g", []), members }]]);
 }
 
 /** Looks every 250 ms in (fromMs, toMs]; gives the first member to be expelled, and when. */

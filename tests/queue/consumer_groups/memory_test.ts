@@ -1,4 +1,4 @@
-import { assert, assertEquals } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { GroupMemory } from "../../../lib/queue/members/group_memory.ts";
 
@@ -7,24 +7,9 @@ Deno.test("a group within its share joins without a look at the others", () => {
   const others = new Map([["other", {}]]);
   let looks = 0;
   const joiningBytes = () => looks += 1;
-  assert(
-    memory.hasRoom(
-      { groupsShare: 1 },
-      others,
-      "g",
-      limits.groupsBytes / limits.groups,
-      joiningBytes,
-    ),
-  );
-  assertEquals(looks, 0);
-  assert(
-    !memory.hasRoom(
-      { groupsShare: 1 },
-      others,
-      "g",
-      limits.groupsBytes / limits.groups + 1,
-      joiningBytes,
-    ),
-  );
-  assertEquals(looks, 1);
+  const hasRoom = (bytes: number) =>
+    memory.hasRoom({ groupsShare: 1 }, others, "g", bytes, joiningBytes);
+  const share = limits.groupsBytes / limits.groups;
+  assertEquals([hasRoom(share), looks], [true, 0]);
+  assertEquals([hasRoom(share + 1), looks], [false, 1]);
 });

@@ -20,32 +20,33 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { KafkaMembers } from "../manager/kafka_group_fixture.ts";
 import { Managers } from "../manager/manager_fixture.ts";
+import { joining, joinRequest } from "../metadata/fixture.ts";
 
 const second = 1_000;
-const session = { strategy: "range", sessionTimeoutMs: 10 * second } as const;
-const joining = { client: "", topics: ["t"], instance: null, returning: false, ...session };
+const own = (member: string) => joinRequest(member, { group: "own" });
 const consistency = "linearizable";
 
-function managersWithHomes(): Managers {
-  return new Managers(undefined, undefined, 60 * second, true);
+/** Three brokers and a topic `t` at the first level, with homes that are yet to take over. */
+async function beforeHomes(): Promise<Managers> {
+  return (await KafkaMembers.start(new Managers(undefined, undefined, 60 * second, true))).managers;
 }
 
 /** What a member of trilog's own has: it has nothing new to tell, and nothing to release. */
-function beat(members: KafkaMembers, member: string): Promise<GroupAssignment> {
+function beat(managers: Managers, member: string): Promise<GroupAssignment> {
   const request = { group: "own", member, generation: 0, released: [], instance: null };
-  return members.ask(groupHeartbeatMethod, { ...request, maxWaitMs: 0 });
+  const asked = new KafkaMembers(managers).ask(groupHeartbeatMethod, { ...request, maxWaitMs: 0 });
+  return managers.clock.settle(asked);
 }
 
 Deno.test("live members go on when homes take over, whenever a home's leader dies meanwhile", async () => {
   for (let room = 0; room < 5; room += 1) {
-    const managers = managersWithHomes();
-    using members = await KafkaMembers.start(managers);
-    const kafka = members.member("k");
+    using managers = await beforeHomes();
+    const kafka = new KafkaMembers(managers).member("k");
     const assigned = await managers.clock.settle(kafka.takePart());
-    await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
+    await managers.ask(joinGroupMethod, own("a"));
     const reserved = { requestId: "r", group: "empty", topic: "t" };
     const { generation } = await managers.ask(reserveGenerationMethod, reserved);
-    const before = await managers.clock.settle(beat(members, "a"));
+    const before = await beat(managers, "a");
     const listed = await managers.ask(listGroupsMethod, { consistency });
     assertEquals(listed.groups.map(({ name }) => name), ["empty", "g", "own"]);
 
@@ -54,7 +55,7 @@ Deno.test("live members go on when homes take over, whenever a home's leader die
     const dying = managers.pass(second).then(() => {
       for (const group of ["own", "g", "empty"]) managers.homes!.elect(homeOf(group));
     });
-    const [after] = await Promise.all([managers.clock.settle(beat(members, "a")), dying]);
+    const [after] = await Promise.all([beat(managers, "a"), dying]);
     assertEquals(after, before, `after ${room} entries`);
     assertEquals(await managers.clock.settle(kafka.heartbeat()), "none");
     assertEquals(await managers.clock.settle(kafka.sync()), {
@@ -65,7 +66,7 @@ Deno.test("live members go on when homes take over, whenever a home's leader die
     assertEquals(await managers.ask(listGroupsMethod, { consistency }), listed);
     const { group } = await managers.ask(describeGroupMethod, { group: "empty" });
     assertEquals(group.generation, generation);
-    const joined = await managers.ask(joinGroupMethod, { group: "own", member: "b", ...joining });
+    const joined = await managers.ask(joinGroupMethod, own("b"));
     assert(joined.generation > generation, "generations never fall");
     await managers.pass(2 * second);
     const { state } = managers.servers.get("m1")!.machine;
@@ -75,10 +76,9 @@ Deno.test("live members go on when homes take over, whenever a home's leader die
 });
 
 Deno.test("a heartbeat that a manager holds back while a home takes over costs no membership", async () => {
-  const managers = managersWithHomes();
-  using members = await KafkaMembers.start(managers);
-  await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
-  const before = await managers.clock.settle(beat(members, "a"));
+  using managers = await beforeHomes();
+  await managers.ask(joinGroupMethod, own("a"));
+  const before = await beat(managers, "a");
   const { generation } = before;
   const request = { group: "own", member: "a", generation, released: [], instance: null };
   const held = managers.call(groupHeartbeatMethod, { ...request, maxWaitMs: 8 * second });
@@ -90,12 +90,11 @@ Deno.test("a heartbeat that a manager holds back while a home takes over costs n
   const { code, retryable } = await managers.clock.settle(refusal);
   assertEquals(managers.state.groups.size, 0, "managers have forgotten the group");
   assertEquals([code, retryable], ["unavailable", true]);
-  assertEquals(await managers.clock.settle(beat(members, "a")), before);
+  assertEquals(await beat(managers, "a"), before);
 });
 
 Deno.test("a request that crosses the level's rise is carried out once", async () => {
-  const managers = managersWithHomes();
-  using members = await KafkaMembers.start(managers);
+  using managers = await beforeHomes();
   const reset = { requestId: "r", group: "g", topic: "t" };
   await managers.ask(reserveGenerationMethod, reset);
   const removal = { requestId: "d", group: "g" };
@@ -106,19 +105,17 @@ Deno.test("a request that crosses the level's rise is carried out once", async (
   // The command is in the log behind the level's entry.
   managers.level = 1;
   managers.replicationMs = 50;
-  const late = managers.call(joinGroupMethod, { group: "own", member: "a", ...joining });
+  const late = managers.call(joinGroupMethod, own("a"));
   await managers.pass(20);
   managers.level = 2;
   const refused = await assertRejects(() => managers.clock.settle(late), TrilogError);
   assert(refused.retryable);
-  const again = () => members.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
-  await managers.clock.settle(again());
-  assertEquals((await managers.clock.settle(beat(members, "a"))).partitions.length, 6);
+  await managers.clock.settle(new KafkaMembers(managers).ask(joinGroupMethod, own("a")));
+  assertEquals((await beat(managers, "a")).partitions.length, 6);
 });
 
 Deno.test("an administrative act at a home is noted once in the managers' audit log", async () => {
-  const managers = managersWithHomes();
-  using _ = await KafkaMembers.start(managers);
+  using managers = await beforeHomes();
   managers.level = 2;
   await managers.ask(openHomesMethod, { topics: ["t"] });
   managers.principal = { kind: "user", name: "root" };
@@ -133,11 +130,10 @@ Deno.test("an administrative act at a home is noted once in the managers' audit 
 });
 
 Deno.test("a home expels who is silent, but nobody while the managers are away", async () => {
-  const managers = managersWithHomes();
-  using members = await KafkaMembers.start(managers);
+  using managers = await beforeHomes();
   managers.level = 2;
   await managers.pass(second);
-  await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
+  await managers.ask(joinGroupMethod, own("a"));
   const { machine } = managers.homes!.of(homeOf("own"));
   const present = () => machine.members.memberCount("own");
   const { call } = managers;
@@ -149,7 +145,7 @@ Deno.test("a home expels who is silent, but nobody while the managers are away",
   assertEquals(present(), 1);
   await managers.pass(4 * second);
   assertEquals(present(), 0);
-  await assertRejects(() => managers.clock.settle(beat(members, "a")), TrilogError, "no member");
+  await assertRejects(() => beat(managers, "a"), TrilogError, "no member");
   await managers.pass(5 * 60 * second);
   assertEquals(machine.members.groups.size, 0, "a group without members ends");
 });
@@ -169,7 +165,7 @@ Deno.test("a home divides what partitions there are, as the newest metadata say"
     apply({ kind: "topics", version, topics: [{ name: "t", partitions }] });
   learn(5, "p/1/0", "p/1/1");
   learn(4, "p/1/0");
-  const member = { ...joining, group: "g", member: "a" };
+  const member = joining("a");
   assertEquals(apply({ kind: "members", command: encodeCommand(joinGroup, member) }, 9), false);
   const { generation } = change(joinGroup, member);
   const { members } = machine;
@@ -193,25 +189,19 @@ Deno.test("a home divides what partitions there are, as the newest metadata say"
 });
 
 Deno.test("a home expels a dead member that it has taken over from the managers", async () => {
-  const managers = managersWithHomes();
-  using members = await KafkaMembers.start(managers);
-  for (const member of ["dead", "living"]) {
-    await managers.ask(joinGroupMethod, { group: "own", member, ...joining });
-  }
+  using managers = await beforeHomes();
+  for (const member of ["dead", "living"]) await managers.ask(joinGroupMethod, own(member));
   managers.level = 2;
   const { machine } = managers.homes!.of(homeOf("own"));
   for (let at = 0; at < 40; at += 1) {
-    const heartbeat = { member: "living", generation: 0, released: [], instance: null };
-    const beat = members.ask(groupHeartbeatMethod, { group: "own", ...heartbeat, maxWaitMs: 0 });
-    await managers.clock.settle(beat);
+    await beat(managers, "living");
     await managers.pass(second);
   }
   assertEquals(machine.members.memberCount("own"), 1);
 });
 
 Deno.test("managers that do not hear that a home has all are told again", async () => {
-  const managers = managersWithHomes();
-  using _ = await KafkaMembers.start(managers);
+  using managers = await beforeHomes();
   await managers.ask(reserveGenerationMethod, { requestId: "r", group: "g", topic: "t" });
   const call = managers.call.bind(managers);
   managers.call = (method, ...rest) =>
@@ -231,11 +221,10 @@ Deno.test("managers that do not hear that a home has all are told again", async 
 });
 
 Deno.test("a new leader of a home gives its members a whole session", async () => {
-  const managers = managersWithHomes();
-  using _ = await KafkaMembers.start(managers);
+  using managers = await beforeHomes();
   managers.level = 2;
   await managers.pass(second);
-  await managers.ask(joinGroupMethod, { group: "own", member: "a", ...joining });
+  await managers.ask(joinGroupMethod, own("a"));
   const present = () => managers.homes!.of(homeOf("own")).machine.members.memberCount("own");
   await managers.pass(8 * second);
   managers.homes!.elect(homeOf("own"));

@@ -1,20 +1,12 @@
 import { assert, assertEquals } from "@std/assert";
 import { GroupNews } from "../../../lib/queue/members/group_news.ts";
 import { joinGroup, leaveGroup, releasePartitions } from "../../../lib/queue/metadata/groups.ts";
-import { type Cluster, clusterOf } from "../metadata/fixture.ts";
+import { type Cluster, clusterOf, joining } from "../metadata/fixture.ts";
 
 const MEMBERS = 50;
 
 function join(cluster: Cluster, member: string): void {
-  cluster.run(joinGroup, {
-    group: "g",
-    member,
-    client: "",
-    topics: ["t"],
-    strategy: "round_robin",
-    instance: null,
-    sessionTimeoutMs: 10_000,
-  });
+  cluster.run(joinGroup, joining(member, { strategy: "round_robin" }));
 }
 
 /** Has every member release what is to move. */
@@ -34,8 +26,7 @@ function ignorant(news: GroupNews, cluster: Cluster, generation: number): string
 }
 
 Deno.test("a change is news to the members whose partitions it moves, and to no others", () => {
-  const cluster = clusterOf(3, 1);
-  cluster.createTopic("t", 100);
+  const cluster = clusterOf(3, 1).withTopic("t", 100);
   const news = new GroupNews();
   const observe = () => news.observe(cluster.machine.state.groups);
   for (let at = 0; at < MEMBERS; at += 1) join(cluster, `m${10 + at}`);
@@ -67,8 +58,7 @@ Deno.test("a change is news to the members whose partitions it moves, and to no 
 });
 
 Deno.test("what was not seen counts as news", () => {
-  const cluster = clusterOf(3, 1);
-  cluster.createTopic("t", 4);
+  const cluster = clusterOf(3, 1).withTopic("t", 4);
   const news = new GroupNews();
   join(cluster, "a");
   const { generation } = cluster.machine.state.groups.get("g")!;

@@ -10,7 +10,7 @@ import { type KeptPositions, PositionKeeper } from "../../../lib/queue/groups/po
 import { encodeCommand, type PositionCommand } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import type { Place } from "../../../lib/queue/protocol/homes.ts";
-import { Applier, batchOf, randomPosition } from "../partition/support.ts";
+import { Applier, batchOf, keeping, randomPosition } from "../partition/support.ts";
 import { rejectsWith } from "../../refusals.ts";
 
 const place = (partition: number): Place => ({
@@ -114,18 +114,7 @@ Deno.test("commits of many partitions are one entry, and a change in the log of 
 Deno.test("a takeover that a change of leader cuts short begins again, and nothing is half known", async () => {
   const home = new Home();
   const groups = Array.from({ length: 250 }, (_, at) => `g${at}`);
-  for (const [at, group] of groups.entries()) {
-    const keep = {
-      group,
-      born: 0,
-      generation: 1,
-      member: "m",
-      offset: at,
-      metadata: null,
-      leaderEpoch: null,
-    };
-    home.partitions[0].command({ kind: "keep_offset", ...keep });
-  }
+  for (const [at, group] of groups.entries()) home.partitions[0].command(keeping(group, at));
   for (let room = 0; room < 3; room += 1) {
     home.room = room;
     await assertRejects(() => home.keeper.know(place(0)), TrilogError);
@@ -143,11 +132,10 @@ Deno.test("a takeover that a change of leader cuts short begins again, and nothi
 
 Deno.test("a home that goes on from an older state has older positions, and takes none over again", async () => {
   const home = new Home();
-  const keep = { kind: "keep_offset", group: "g", born: 0, generation: 1, member: "m" } as const;
-  home.partitions[0].command({ ...keep, offset: 1, metadata: null, leaderEpoch: null });
-  await home.change(0, { ...keep, offset: 3, metadata: null, leaderEpoch: null });
+  home.partitions[0].command(keeping("g", 1));
+  await home.change(0, keeping("g", 3));
   const older = home.machine.snapshot();
-  await home.change(0, { ...keep, offset: 7, metadata: null, leaderEpoch: null });
+  await home.change(0, keeping("g", 7));
   home.machine.restore(older);
   await home.elect().know(place(0));
   const { groups } = home.machine.positions.get(place(0).groupId)!;

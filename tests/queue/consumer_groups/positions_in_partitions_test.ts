@@ -9,7 +9,7 @@ import {
   summaryAnswer,
 } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { Applier, batchOf, keptBy, randomPosition } from "../partition/support.ts";
+import { Applier, batchOf, keeping, keptBy, randomPosition } from "../partition/support.ts";
 
 const PART_BYTES = 512 * 1024;
 
@@ -116,12 +116,7 @@ Deno.test("a large summary comes in parts, and counts when the last one is there
   const twins = new Twins();
   const groups = 4_000;
   for (let at = 0; at < groups; at += 1) {
-    const claimant = { group: `g${at}`, born: 0, generation: 1, member: "m" };
-    const metadata = `${at} `.repeat(50);
-    twins.command(
-      { kind: "keep_offset", ...claimant, offset: at, metadata, leaderEpoch: null },
-      at % 2 === 0,
-    );
+    twins.command(keeping(`g${at}`, at, { metadata: `${at} `.repeat(50) }), at % 2 === 0);
   }
   const { machine } = twins.whole;
   const parts = summaryOf(machine, twins.whole.index);
@@ -143,16 +138,9 @@ Deno.test("a large summary comes in parts, and counts when the last one is there
 
 Deno.test("parts of two summaries never make one", () => {
   const twins = new Twins();
-  const keep = (at: number, offset: number) => {
-    const claimant = { group: `g${at}`, born: 0, generation: 1, member: "m" };
-    twins.command({
-      kind: "keep_offset",
-      ...claimant,
-      offset,
-      metadata: "a remark ".repeat(20),
-      leaderEpoch: null,
-    });
-  };
+  const metadata = "a remark ".repeat(20);
+  const keep = (at: number, offset: number) =>
+    twins.command(keeping(`g${at}`, offset, { metadata }));
   for (let at = 0; at < 4_000; at += 1) keep(at, 1);
   const { machine } = twins.whole;
   const [first] = summaryOf(machine, twins.whole.index);

@@ -13,49 +13,31 @@ import {
   expireGroups,
 } from "../../../lib/queue/metadata/group_removal.ts";
 import { joinGroup, leaveGroup, reserveGeneration } from "../../../lib/queue/metadata/groups.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
-import { Cluster } from "../metadata/fixture.ts";
+import { clusterOf, joining, joinRequest } from "../metadata/fixture.ts";
 import { Managers } from "../manager/manager_fixture.ts";
 import { throwsWith } from "../../refusals.ts";
 
 const minute = 60_000;
 
-function clusterWithTopic(): Cluster {
-  const cluster = new Cluster();
-  cluster.level = 1;
-  cluster.initialise();
-  for (const id of ["b1", "b2", "b3"]) cluster.register(id);
-  cluster.createTopic("t");
-  return cluster;
-}
-
-const joining = {
-  group: "g",
-  member: "a",
-  client: "",
-  topics: ["t"],
-  strategy: "range",
-  sessionTimeoutMs: 10_000,
-  instance: null,
-} as const;
+const member = joining("a");
 
 Deno.test("a group with members cannot be deleted, one without is gone at once", () => {
-  const cluster = clusterWithTopic();
+  const cluster = clusterOf(3, 1).withTopic("t");
   const { state } = cluster.machine;
   const refusal = () => cluster.run(deleteGroup, { group: "g" });
   throwsWith("no_such_group", refusal);
-  cluster.run(joinGroup, joining);
+  cluster.run(joinGroup, member);
   throwsWith("group_not_empty", refusal);
-  cluster.run(leaveGroup, joining);
+  cluster.run(leaveGroup, member);
   cluster.run(deleteGroup, { group: "g" }, "request");
   assert(!state.groups.has("g"));
-  cluster.run(joinGroup, joining);
+  cluster.run(joinGroup, member);
   cluster.run(deleteGroup, { group: "g" }, "request");
   assert(state.groups.has("g"), "a repeated request deletes no later group of the name");
 });
 
 Deno.test("offsets of a deleted group are deleted, those of a later group of its name are not", () => {
-  const cluster = clusterWithTopic();
+  const cluster = clusterOf(3, 1).withTopic("t");
   const { state } = cluster.machine;
   const { generation } = cluster.run(reserveGeneration, { group: "g", topic: "t" });
   const stored = [{ group: "g", generation }];
@@ -69,7 +51,7 @@ Deno.test("offsets of a deleted group are deleted, those of a later group of its
 });
 
 Deno.test("a group expires by the stamps of the log, unless it has changed or has members", () => {
-  const cluster = clusterWithTopic();
+  const cluster = clusterOf(3, 1).withTopic("t");
   const { state } = cluster.machine;
   const { generation } = cluster.run(reserveGeneration, { group: "g", topic: "t" });
   const expire = (groups: { group: string; generation: number }[], retentionMs: number) =>
@@ -78,20 +60,19 @@ Deno.test("a group expires by the stamps of the log, unless it has changed or ha
   assert(state.groups.has("g"), "one millisecond is not two");
   expire([{ group: "g", generation: generation - 1 }], 1);
   assert(state.groups.has("g"), "it has changed since it was judged");
-  const joined = cluster.run(joinGroup, joining);
+  const joined = cluster.run(joinGroup, member);
   expire([{ group: "g", generation: joined.generation }], 1);
   assert(state.groups.has("g"), "it has a member");
-  const left = cluster.run(leaveGroup, joining);
+  const left = cluster.run(leaveGroup, member);
   expire([{ group: "g", generation: left.generation }, { group: "none", generation: 1 }], 1);
   assert(!state.groups.has("g"));
 });
 
 Deno.test("a group stored before groups had a birth keeps its offsets", () => {
-  const cluster = clusterWithTopic();
+  const cluster = clusterOf(3, 1).withTopic("t");
   cluster.run(reserveGeneration, { group: "g", topic: "t" });
   const group = cluster.machine.state.groups.get("g")!;
-  const old = new MetadataMachine();
-  old.restore(cluster.machine.snapshot());
+  const old = cluster.restored();
   assertEquals(old.state.groups.get("g"), group);
   assertEquals(deletedOffsets(old.state, [{ group: "g", generation: group.generation }]), []);
 });
@@ -125,8 +106,7 @@ Deno.test("the leading manager deletes a group when its last member left long en
   await managers.pass(1_000);
   await managers.register("b1", "b2", "b3");
   await managers.createTopic("t");
-  const { strategy, ...rest } = joining;
-  await managers.ask(joinGroupMethod, { ...rest, strategy, returning: false });
+  await managers.ask(joinGroupMethod, joinRequest("a"));
   await managers.ask(leaveGroupMethod, { group: "g", member: "a" });
   const left = { requestId: "r", group: "kept", topic: "t" };
   await managers.pass(50_000);

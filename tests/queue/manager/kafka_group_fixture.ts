@@ -51,6 +51,16 @@ export class KafkaMembers {
     return this.managers.clock.settle(Promise.all(work));
   }
 
+  /** What the heartbeats of these are answered. */
+  heartbeats(...members: readonly Member[]): Promise<KafkaGroupRefusal[]> {
+    return this.together(members.map((member) => member.heartbeat()));
+  }
+
+  /** What a heartbeat of this one is answered, and its question whether it may commit. */
+  standing(member: Member): Promise<KafkaGroupRefusal[]> {
+    return this.together([member.heartbeat(), member.heartbeat(true)]);
+  }
+
   /** As a broker asks: again where no manager leads or the leader has changed. */
   async ask<Request, Answer>(method: Method<Request, Answer>, request: Request): Promise<Answer> {
     for (;;) {

@@ -4,7 +4,6 @@ import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { drain, held, removeBroker } from "../../../lib/queue/metadata/drains.ts";
 import { skipVersions } from "../../../lib/queue/metadata/recovery_skip.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { place } from "../../../lib/queue/metadata/moves.ts";
 import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { recover } from "../../../lib/queue/metadata/recoveries.ts";
@@ -16,8 +15,7 @@ import { codeOf } from "../../refusals.ts";
 
 /** Three brokers with `t/0`, whose voters were reported, and more brokers. */
 function reported(brokers: number): Cluster {
-  const cluster = clusterOf(3);
-  cluster.createTopic("t");
+  const cluster = clusterOf(3).withTopic("t");
   for (let at = 4; at <= brokers; at += 1) cluster.register(`b${at}`);
   const { groupId, replicas } = cluster.partition("t");
   const report = said({ groupId, leader: replicas[0], term: 3, voters: replicas, endOffset: 70 });
@@ -214,8 +212,7 @@ Deno.test("all of it is kept in snapshots", () => {
   cluster.run(removeBroker, { broker: "b4" });
   cluster.declareDead("r-b2", "r-b3");
   cluster.run(recover, { ...wish, survivor: "r-b1" });
-  const copy = new MetadataMachine();
-  copy.restore(cluster.machine.snapshot());
+  const copy = cluster.restored();
   assertEquals(copy.snapshot(), cluster.machine.snapshot());
   const { draining, removed, recoveries } = copy.state;
   assertEquals([[...draining], [...removed], recoveries.size], [["b5"], ["r-b4"], 1]);

@@ -16,7 +16,7 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { replaced } from "../../surroundings.ts";
-import { unlimited } from "../metadata/fixture.ts";
+import { led, unlimited } from "../metadata/fixture.ts";
 import { beat, Managers, managersWith, second } from "./manager_fixture.ts";
 
 /** Broker b1 under a new identity. */
@@ -211,18 +211,8 @@ Deno.test("at another address a new identity waits for a long silence, dead or n
 Deno.test("a reported leader is in every manager's metadata, and sizes in the leader's status", async () => {
   using managers = await managersWith(3);
   await managers.createTopic("logs");
-  const led = {
-    groupId: "p/1/0",
-    epoch: 1,
-    term: 2,
-    membershipIndex: 1,
-    voters: ["r-b1", "r-b2", "r-b3"],
-    startOffset: 0,
-    endOffset: 42,
-    sizeBytes: 4096,
-  };
   await managers.heartbeat("b2", {
-    led: [led],
+    led: [led({ term: 2, endOffset: 42, sizeBytes: 4096 })],
     hosted: [{ groupId: "p/1/0", epoch: 1, quarantined: false, repairing: true }],
   });
   await managers.pass(10);

@@ -39,12 +39,14 @@ import { addUser } from "../../../lib/queue/metadata/users.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { delegated } from "../../../lib/queue/access/delegation.ts";
 import { VirtualClock } from "../../virtual_time.ts";
-import { joining, verifiersOf } from "../metadata/fixture.ts";
+import { joinRequest, unlimited, verifiersOf } from "../metadata/fixture.ts";
 import { type Managers, managersOfGroups, managersWith, second } from "./manager_fixture.ts";
 import { rejectsWith } from "../../refusals.ts";
+import type { Clock } from "../../../lib/base/clock.ts";
 
 const consistency = "linearizable";
 const administers: Grant = { right: "admin", topics: "*" };
+const producer = { requestId: "p", kind: "producer", topic: "logs-web", partition: null } as const;
 
 /** Managers with three brokers, the administrator root, and alice, who may produce to logs-*. */
 async function world(): Promise<Managers> {
@@ -72,10 +74,27 @@ async function refusal<Request, Answer>(
   return error.code;
 }
 
+/** The service of users of a manager whose replica is as `leadership` says. */
+function userService(
+  clock: Clock,
+  access: Access,
+  leadership: object,
+  machine = new MetadataMachine(),
+): UserService {
+  const context = {
+    machine,
+    clock,
+    access,
+    logger: silentLogger,
+    leadership: leadership as Leadership,
+  };
+  const gate = new Gate({ ...context, maxPartitions: 1 });
+  return new UserService({ ...context, gate, rpc: { handle: () => {} } });
+}
+
 Deno.test("any manager refuses what a user has no right for, and notes it", async () => {
   using managers = await world();
-  const settings = { retentionBytes: 0, retentionMs: 0 };
-  const topic = { requestId: "r1", name: "logs-new", partitions: 1, settings };
+  const topic = { requestId: "r1", name: "logs-new", partitions: 1, settings: unlimited };
   const drain = { requestId: "r2", broker: "b1", draining: true };
   const reset = { requestId: "r3", group: "g", topic: "logs-web" };
   managers.principal = { kind: "user", name: "alice" };
@@ -95,12 +114,6 @@ Deno.test("any manager refuses what a user has no right for, and notes it", asyn
     ],
     Array(7).fill("not_authorized"),
   );
-  const producer = {
-    requestId: "p",
-    kind: "producer",
-    topic: "logs-web",
-    partition: null,
-  } as const;
   assertEquals((await managers.ask(registerMethod, producer)).id, 1);
   await managers.ask(setPasswordMethod, {
     requestId: "r6",
@@ -151,11 +164,8 @@ Deno.test("attack: a manager that has not joined yet is open to every client", a
     node: { replica: null },
     barrier: () =>
       hasJoined ? Promise.resolve() : Promise.reject(new TrilogError("unavailable", "test")),
-  } as unknown as Leadership;
-  const { clock } = cluster;
-  const context = { machine, clock, logger: silentLogger, leadership };
-  const gate = new Gate({ ...context, access, maxPartitions: 1 });
-  const users = new UserService({ ...context, access, gate, rpc: { handle: () => {} } });
+  };
+  const users = userService(cluster.clock, access, leadership, machine);
   const isOpen = () => access.allows({ kind: "anonymous" }, "admin", "*");
   await cluster.pass(10 * second);
   assertEquals([access.ready, isOpen()], [false, false]);
@@ -166,8 +176,7 @@ Deno.test("attack: a manager that has not joined yet is open to every client", a
   users.stop();
 
   const open = new Access(false);
-  const first = { ...context, machine: new MetadataMachine(), access: open };
-  const founding = new UserService({ ...first, gate, rpc: { handle: () => {} } });
+  const founding = userService(cluster.clock, open, leadership);
   await cluster.pass(second);
   hasJoined = true;
   await cluster.pass(second);
@@ -179,11 +188,7 @@ Deno.test("a manager that hears no leader may lack newer users", () => {
   const access = new Access(true);
   let leader: string | null = "m1";
   const node = { replica: null, status: () => ({ leader }) };
-  const leadership = { node } as unknown as Leadership;
-  const clock = new VirtualClock();
-  const context = { machine: new MetadataMachine(), clock, logger: silentLogger, leadership };
-  const gate = new Gate({ ...context, access, maxPartitions: 1 });
-  const users = new UserService({ ...context, access, gate, rpc: { handle: () => {} } });
+  const users = userService(new VirtualClock(), access, { node });
   assertEquals(access.current, true);
   leader = null;
   assertEquals(access.current, false);
@@ -192,12 +197,10 @@ Deno.test("a manager that hears no leader may lack newer users", () => {
 
 Deno.test("attack: managers without a majority forget the first user, the last command before", async () => {
   using cluster = await managersWith(3);
-  const { clock } = cluster;
   const verifiers = verifiersOf(1);
   const first = encodeCommand(addUser, { user: "root", verifiers, grants: [administers] });
   const isOpen = (...log: Uint8Array[]) => {
     const access = new Access(false);
-    const machine = new MetadataMachine();
     const replica = {
       appliedIndex: 5,
       store: { lastIndex: () => 5 + log.length },
@@ -209,10 +212,7 @@ Deno.test("attack: managers without a majority forget the first user, the last c
       },
     };
     const barrier = () => Promise.reject(new TrilogError("unavailable", "test"));
-    const leadership = { node: { replica }, barrier } as unknown as Leadership;
-    const context = { machine, clock, logger: silentLogger, leadership };
-    const gate = new Gate({ ...context, access, maxPartitions: 1 });
-    new UserService({ ...context, access, gate, rpc: { handle: () => {} } }).stop();
+    userService(cluster.clock, access, { node: { replica }, barrier }).stop();
     return access.allows({ kind: "anonymous" }, "admin", "*");
   };
   const other = encodeCommand(initialise, { clusterId: "c1" });
@@ -222,8 +222,12 @@ Deno.test("attack: managers without a majority forget the first user, the last c
 
 Deno.test("attack: names of a mebibyte fill the audit log", async () => {
   using managers = await world();
-  const settings = { retentionBytes: 0, retentionMs: 0 };
-  const topic = { requestId: "t", name: "\u{1f600}".repeat(500_000), partitions: 1, settings };
+  const topic = {
+    requestId: "t",
+    name: "\u{1f600}".repeat(500_000),
+    partitions: 1,
+    settings: unlimited,
+  };
   for (const [name, code] of [["alice", "not_authorized"], ["root", "invalid_topic"]]) {
     managers.principal = { kind: "user", name };
     assertEquals(await refusal(managers, createTopicMethod, topic), code);
@@ -287,10 +291,7 @@ Deno.test("attack: a password that keeps every server busy which checks it", asy
 
 Deno.test("attack: a user without the right speaks for members of a group", async () => {
   using managers = await world();
-  const victim = {
-    ...joining("victim", { topics: ["logs-web"], instance: "place" }),
-    returning: false,
-  };
+  const victim = joinRequest("victim", { topics: ["logs-web"], instance: "place" });
   await managers.createTopic("other");
   const grant = { right: "consume", topics: "other" } as const;
   await managers.ask(grantMethod, { requestId: "g", user: "alice", grant, granted: true });
@@ -311,7 +312,7 @@ Deno.test("attack: a user without the right speaks for members of a group", asyn
 Deno.test("attack: a manager that lags behind judges rights by what it has applied", async () => {
   using managers = await world();
   managers.lagging = "m2";
-  const victim = { ...joining("victim", { topics: ["logs-web"] }), returning: false };
+  const victim = joinRequest("victim", { topics: ["logs-web"] });
   const consumer = { kind: "consumer", topic: "logs-web", partition: null } as const;
   const reset = { group: "empty", topic: "logs-web" };
   await managers.ask(joinGroupMethod, victim);
@@ -368,8 +369,7 @@ Deno.test("a producer is registered for a topic that was just made, and a deleti
   managers.lagging = "m2";
   await managers.createTopic("logs-new");
   managers.principal = { kind: "user", name: "alice" };
-  const producer = { kind: "producer", topic: "logs-new", partition: null } as const;
-  const { id } = await managers.ask(registerMethod, { requestId: "p", ...producer }, "m2");
+  const { id } = await managers.ask(registerMethod, { ...producer, topic: "logs-new" }, "m2");
   const forgetting = { requestId: "f", kind: "producer", id } as const;
   for (const _ of ["first", "repeat"]) {
     assertEquals(await managers.ask(forgetMethod, forgetting, "m2"), { topic: "logs-new" });
@@ -380,9 +380,13 @@ Deno.test("a producer is registered for a topic that was just made, and a deleti
 
 Deno.test("a request that a server passes on is judged and noted as its client's", async () => {
   using managers = await world();
-  const settings = { retentionBytes: 0, retentionMs: 0 };
   const ask = (name: string, principal: Principal) => {
-    const request = { requestId: `${name}-of-${nameOf(principal)}`, name, partitions: 1, settings };
+    const request = {
+      requestId: `${name}-of-${nameOf(principal)}`,
+      name,
+      partitions: 1,
+      settings: unlimited,
+    };
     const passed = delegated(
       { request: (method, params) => managers.ask(method, params, "m2") },
       principal,
@@ -420,12 +424,6 @@ Deno.test("attack: a producer that registers while its topic is deleted does not
   managers.principal = { kind: "client" };
   const deleted = managers.call(deleteTopicMethod, { requestId: "d", name: "logs-web" });
   managers.principal = { kind: "user", name: "alice" };
-  const producer = {
-    requestId: "p",
-    kind: "producer",
-    topic: "logs-web",
-    partition: null,
-  } as const;
   assertEquals(await refusal(managers, registerMethod, producer), "no_such_topic");
   await deleted;
   assertEquals(managers.servers.get("m1")!.machine.state.topics.size, 0);

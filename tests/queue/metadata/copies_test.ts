@@ -4,10 +4,9 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { fewestCopies, setFewestCopies } from "../../../lib/queue/metadata/copies.ts";
 import { drain } from "../../../lib/queue/metadata/drains.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { rearrange } from "../../../lib/queue/metadata/moves.ts";
 import { planUpkeep, type UpkeepWish } from "../../../lib/queue/metadata/upkeep.ts";
-import { type Cluster, clusterOf } from "./fixture.ts";
+import { type Cluster, clusterOf, said } from "./fixture.ts";
 
 const wish: UpkeepWish = { givenUp: () => false, rebalancing: "auto", atOnce: 4 };
 
@@ -16,6 +15,10 @@ function small(brokers: number): Cluster {
   const cluster = clusterOf(brokers);
   cluster.run(setFewestCopies, { term: 1, fewest: 1 });
   return cluster;
+}
+
+function empty(cluster: Cluster, broker: string): void {
+  cluster.run(drain, { broker, draining: true });
 }
 
 /** The partition's leader reports these voters. */
@@ -48,8 +51,7 @@ Deno.test("a topic has one copy on one broker, and a second without a vote on tw
 });
 
 Deno.test("partitions get further copies as brokers come, and the leaders are evened out then only", () => {
-  const cluster = small(1);
-  cluster.createTopic("t");
+  const cluster = small(1).withTopic("t");
   cluster.register("b2");
   assertEquals(upkeep(cluster), ["r-b1"], "it has no leader yet");
   settle(cluster, ["r-b1"]);
@@ -61,18 +63,13 @@ Deno.test("partitions get further copies as brokers come, and the leaders are ev
 });
 
 Deno.test("of two brokers each can be emptied", () => {
-  const cluster = small(2);
-  cluster.createTopic("t");
+  const cluster = small(2).withTopic("t");
   settle(cluster, ["r-b1"]);
-  cluster.run(drain, { broker: "b1", draining: true });
+  empty(cluster, "b1");
   assertEquals(cluster.partition("t").replicas, ["r-b2", "r-b1"]);
   settle(cluster, ["r-b2"]);
   assertEquals(upkeep(cluster), ["r-b2"]);
-  assertThrows(
-    () => cluster.run(drain, { broker: "b2", draining: true }),
-    TrilogError,
-    "other brokers alive: 0; 1 are needed",
-  );
+  assertThrows(() => empty(cluster, "b2"), TrilogError, "other brokers alive: 0; 1 are needed");
 });
 
 Deno.test("a cluster that grows asks for three copies when it has three brokers", () => {
@@ -86,8 +83,7 @@ Deno.test("a cluster that grows asks for three copies when it has three brokers"
 
 Deno.test("how many copies there may be is in snapshots, and only where it was said", () => {
   const cluster = small(1);
-  const restored = new MetadataMachine();
-  restored.restore(cluster.machine.snapshot());
+  const restored = cluster.restored();
   assertEquals(restored.state.fewestCopies, 1);
   const usual = clusterOf(1);
   const before = usual.machine.snapshot();
@@ -108,22 +104,15 @@ Deno.test("brokers of one server are worth one copy, and share its partitions", 
     const { replicas, founders } = cluster.partition("u", partition);
     assertEquals([replicas[1], founders], ["r-b2", [replicas[0]]], "all vote on the older server");
   }
-  cluster.run(drain, { broker: "b1-2", draining: true });
-  cluster.run(drain, { broker: "b2", draining: true });
-  assertThrows(
-    () => cluster.run(drain, { broker: "b1", draining: true }),
-    TrilogError,
-    "1 are needed",
-  );
+  for (const broker of ["b1-2", "b2"]) empty(cluster, broker);
+  assertThrows(() => empty(cluster, "b1"), TrilogError, "1 are needed");
 });
 
 Deno.test("what one server has is evened out over its brokers, and never leaves it for that", () => {
-  const cluster = small(1);
-  cluster.createTopic("t", 4);
+  const cluster = small(1).withTopic("t", 4);
   for (const partition of [0, 1, 2, 3]) {
-    const { groupId, epoch } = cluster.partition("t", partition);
-    const led = { groupId, epoch, leader: "r-b1", term: 1, startOffset: 0, endOffset: 0 };
-    cluster.report({ partitions: [{ ...led, membershipIndex: 1, voters: ["r-b1"] }] });
+    const { groupId } = cluster.partition("t", partition);
+    cluster.report({ partitions: [said({ groupId, term: 1, voters: ["r-b1"] })] });
   }
   cluster.register("b1-2", "r-b1-2", "", "b1");
   const moves = planUpkeep(cluster.machine.state, wish);

@@ -13,6 +13,12 @@ import {
 } from "../../../lib/queue/metadata/reports.ts";
 import { createTopic } from "../../../lib/queue/metadata/topics.ts";
 import type { Partition } from "../../../lib/queue/metadata/state.ts";
+import type { ConsumerGroup } from "../../../lib/queue/metadata/group_records.ts";
+import {
+  joinGroupMethod,
+  type LedPartition,
+  type RequestOf,
+} from "../../../lib/queue/protocol/mod.ts";
 
 export const unlimited = { retentionBytes: 0, retentionMs: 0 };
 
@@ -59,8 +65,21 @@ export class Cluster {
     this.run(createTopic, { name, partitions, settings: unlimited }, requestId);
   }
 
+  /** For the line that makes the cluster. */
+  withTopic(name: string, partitions = 1): this {
+    this.createTopic(name, partitions);
+    return this;
+  }
+
   report(fields: Partial<ReportFields>): void {
     this.run(report, { partitions: [], retired: [], buried: [], replicas: [], ...fields });
+  }
+
+  /** Another manager, which has come to this state by a snapshot. */
+  restored(): MetadataMachine {
+    const machine = new MetadataMachine();
+    machine.restore(this.machine.snapshot());
+    return machine;
   }
 
   partition(topic: string, number = 0): Partition {
@@ -104,6 +123,24 @@ export function joining(member: string, more: Partial<Parameters<typeof joinGrou
   return { ...own, sessionTimeoutMs: 10_000, instance: null, ...more };
 }
 
+/** The request that makes a member join. */
+export function joinRequest(member: string, more: Partial<RequestOf<typeof joinGroupMethod>> = {}) {
+  return { ...joining(member), returning: false, ...more };
+}
+
+/** A group as it was before its topics got their partitions. */
+export function groupOf(
+  name: string,
+  ids: readonly string[],
+  topics: readonly string[] = [],
+  sessionTimeoutMs = 10_000,
+): ConsumerGroup {
+  const member = { client: "", topics, sessionTimeoutMs, joinedAtMs: 0, instance: null };
+  const members = ids.map((id) => ({ id, ...member }));
+  const dates = { born: 1, generation: 1, createdAtMs: 0, changedAtMs: 0 };
+  return { name, strategy: "range", topics, members, partitions: [], ...dates };
+}
+
 /** What the leader of the first partition reports. */
 export function said(more: Partial<PartitionReport> = {}): PartitionReport {
   return {
@@ -117,4 +154,15 @@ export function said(more: Partial<PartitionReport> = {}): PartitionReport {
     endOffset: 0,
     ...more,
   };
+}
+
+/** The same in a heartbeat. */
+export function led(more: Partial<LedPartition> = {}): LedPartition {
+  const { leader: _, ...report } = said({ term: 1 });
+  return { ...report, sizeBytes: 100, ...more };
+}
+
+/** A sound replica in a heartbeat. */
+export function hostedReplica(groupId = "p/1/0", epoch = 1) {
+  return { groupId, epoch, quarantined: false, repairing: false };
 }

@@ -3,35 +3,16 @@ import { Heartbeats, type LedPartition } from "../../../lib/queue/metadata/heart
 import { place } from "../../../lib/queue/metadata/moves.ts";
 import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { assignmentsView } from "../../../lib/queue/metadata/views.ts";
-import { type Cluster, clusterOf } from "./fixture.ts";
+import { type Cluster, clusterOf, hostedReplica, led } from "./fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 
 const groupId = "p/1/0";
 const founders = ["r-b1", "r-b2", "r-b3"];
 
-function led(more: Partial<LedPartition> = {}): LedPartition {
-  return {
-    groupId,
-    epoch: 1,
-    term: 1,
-    membershipIndex: 1,
-    voters: founders,
-    startOffset: 0,
-    endOffset: 0,
-    sizeBytes: 100,
-    ...more,
-  };
-}
-
 /** A broker beats: it has the newest placement and hosts what is assigned to it. */
 function beat(cluster: Cluster, heartbeats: Heartbeats, id: string, more: Partial<LedPartition>[]) {
   const { version, replicas } = assignmentsView(cluster.machine.state, `r-${id}`);
-  const hosted = replicas.map(({ groupId, epoch }) => ({
-    groupId,
-    epoch,
-    quarantined: false,
-    repairing: false,
-  }));
+  const hosted = replicas.map(({ groupId, epoch }) => hostedReplica(groupId, epoch));
   heartbeats.heard(`r-${id}`, {
     assignmentVersion: version,
     led: more.map(led),
@@ -50,10 +31,13 @@ function settle(cluster: Cluster, heartbeats: Heartbeats, nowMs = 0): number {
   throw new Error("reports never end");
 }
 
+/** Brokers with the topic `logs`, and a leading manager that has heard none of them. */
+function unheard(brokers = 3) {
+  return { cluster: clusterOf(brokers).withTopic("logs"), heartbeats: new Heartbeats() };
+}
+
 Deno.test("a new leader of a partition is reported at once, and once", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
-  const heartbeats = new Heartbeats();
+  const { cluster, heartbeats } = unheard();
   beat(cluster, heartbeats, "b3", []);
   beat(cluster, heartbeats, "b2", [{ term: 3 }]);
   assertEquals(settle(cluster, heartbeats), 1);
@@ -64,10 +48,8 @@ Deno.test("a new leader of a partition is reported at once, and once", () => {
 });
 
 Deno.test("a founding is recorded once its broker hosts the replica, also by the next manager", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
+  const { cluster, heartbeats } = unheard();
   const founding = (id: string) => assignmentsView(cluster.machine.state, id).replicas[0].bootstrap;
-  const heartbeats = new Heartbeats();
   const beatOf = (assignmentVersion: number, hosted: boolean, quarantined = false) =>
     heartbeats.heard("r-b1", {
       commitMs: null,
@@ -100,9 +82,7 @@ Deno.test("a founding is recorded once its broker hosts the replica, also by the
 });
 
 Deno.test("a founder that returns under a new identity joins and does not found", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
-  const heartbeats = new Heartbeats();
+  const { cluster, heartbeats } = unheard();
   for (const id of ["b1", "b2", "b3"]) beat(cluster, heartbeats, id, []);
   settle(cluster, heartbeats);
   assertEquals([...cluster.partition("logs").begun].sort(), ["r-b1", "r-b2", "r-b3"]);
@@ -115,9 +95,7 @@ Deno.test("a founder that returns under a new identity joins and does not found"
 });
 
 Deno.test("offsets alone are reported every ten seconds, or along with other news", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
-  const heartbeats = new Heartbeats();
+  const { cluster, heartbeats } = unheard();
   beat(cluster, heartbeats, "b2", [{ endOffset: 5 }]);
   assertEquals(settle(cluster, heartbeats, 0), 1);
   beat(cluster, heartbeats, "b2", [{ endOffset: 9 }]);
@@ -130,18 +108,14 @@ Deno.test("offsets alone are reported every ten seconds, or along with other new
 });
 
 Deno.test("after a change of leading manager nothing old is reported", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
-  const heartbeats = new Heartbeats();
+  const { cluster, heartbeats } = unheard();
   beat(cluster, heartbeats, "b2", [{ term: 3 }]);
   heartbeats.reset();
   assertEquals(settle(cluster, heartbeats), 0);
 });
 
 Deno.test("the former replica is retired only when all possible leaders have the new placement", () => {
-  const cluster = clusterOf(4);
-  cluster.createTopic("logs");
-  const heartbeats = new Heartbeats();
+  const { cluster, heartbeats } = unheard(4);
   for (const id of ["b1", "b2", "b3", "b4"]) beat(cluster, heartbeats, id, []);
   beat(cluster, heartbeats, "b2", [{}]);
   settle(cluster, heartbeats);
@@ -160,9 +134,7 @@ Deno.test("the former replica is retired only when all possible leaders have the
 });
 
 Deno.test("a replica is not retired before a leader that has the placement has let it go", () => {
-  const cluster = clusterOf(4);
-  cluster.createTopic("logs");
-  const heartbeats = new Heartbeats();
+  const { cluster, heartbeats } = unheard(4);
   const ids = ["b1", "b2", "b3", "b4"];
   const beatAll = (more: Partial<LedPartition>[]) => {
     for (const id of ids) beat(cluster, heartbeats, id, id === "b2" ? more : []);
@@ -184,9 +156,7 @@ Deno.test("a replica is not retired before a leader that has the placement has l
 });
 
 Deno.test("a tombstone stays until its broker has got it and no longer has the replica", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
-  const heartbeats = new Heartbeats();
+  const { cluster, heartbeats } = unheard();
   const hosted = [{ groupId, epoch: 1, quarantined: false, repairing: false }];
   const before = cluster.machine.state.placementVersion;
   cluster.run(deleteTopic, { name: "logs" });
@@ -204,9 +174,7 @@ Deno.test("a tombstone stays until its broker has got it and no longer has the r
 });
 
 Deno.test("what was said of a deleted topic or by a replaced broker is forgotten", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
-  const heartbeats = new Heartbeats();
+  const { cluster, heartbeats } = unheard();
   beat(cluster, heartbeats, "b1", [{ term: 9 }]);
   cluster.register("b1", "r-new");
   assertEquals(settle(cluster, heartbeats), 0);
@@ -217,9 +185,7 @@ Deno.test("what was said of a deleted topic or by a replaced broker is forgotten
 });
 
 Deno.test("what an earlier epoch of a partition says hides nothing of the present one", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
-  const heartbeats = new Heartbeats();
+  const { cluster, heartbeats } = unheard();
   beat(cluster, heartbeats, "b2", [{ epoch: 1, term: 20 }]);
   beat(cluster, heartbeats, "b1", [{ epoch: 2, term: 9 }]);
   beat(cluster, heartbeats, "b2", [{ epoch: 1, term: 21 }]);

@@ -4,7 +4,6 @@ import { limits } from "../../../lib/base/limits.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { declare, initialise } from "../../../lib/queue/metadata/brokers.ts";
 import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { alterTopic, createTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf, unlimited } from "./fixture.ts";
 import { processorMs } from "../../processor_time.ts";
@@ -58,8 +57,7 @@ Deno.test("many small topics that are made together in a large cluster do not st
 });
 
 Deno.test("a topic of a deleted one's name has groups of its own", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs", 2);
+  const cluster = clusterOf(3).withTopic("logs", 2);
   assertEquals(cluster.partition("logs", 1).groupId, "p/1/1");
   cluster.run(deleteTopic, { name: "logs" });
   cluster.createTopic("logs", 2);
@@ -67,8 +65,7 @@ Deno.test("a topic of a deleted one's name has groups of its own", () => {
 });
 
 Deno.test("deleting a topic leaves a tombstone for each replica", () => {
-  const cluster = clusterOf(4);
-  cluster.createTopic("logs");
+  const cluster = clusterOf(4).withTopic("logs");
   const { replicas } = cluster.partition("logs");
   cluster.run(deleteTopic, { name: "logs" });
   assertEquals(cluster.tombstones(), replicas.map((id) => `${id} p/1/0`).sort());
@@ -76,8 +73,7 @@ Deno.test("deleting a topic leaves a tombstone for each replica", () => {
 });
 
 Deno.test("altering adds partitions and changes only the limits that are named", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs", 2);
+  const cluster = clusterOf(3).withTopic("logs", 2);
   const before = [cluster.partition("logs", 0), cluster.partition("logs", 1)];
   const leave = { name: "logs", partitions: null, retentionBytes: null, retentionMs: null };
   cluster.run(alterTopic, { ...leave, partitions: 3, retentionMs: 60_000 });
@@ -116,8 +112,7 @@ Deno.test("a judgement that reaches the log in another leader's term is passed o
 });
 
 Deno.test("a wiped broker's new identity takes the old one's places, for good", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
+  const cluster = clusterOf(3).withTopic("logs");
   const before = cluster.partition("logs");
   cluster.register("b1", "r-new");
   const after = cluster.partition("logs");
@@ -136,8 +131,7 @@ Deno.test("a data directory cannot be given to a broker of another name", () => 
 });
 
 Deno.test("tombstones of an identity that lost its disk are dropped", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
+  const cluster = clusterOf(3).withTopic("logs");
   cluster.run(deleteTopic, { name: "logs" });
   cluster.register("b1", "r-new");
   assertEquals(cluster.tombstones(), ["r-b2 p/1/0", "r-b3 p/1/0"]);
@@ -164,8 +158,7 @@ Deno.test("a refused request is judged again when it is repeated", () => {
 });
 
 Deno.test("remembered requests are bounded, and none is forgotten within a minute", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
+  const cluster = clusterOf(3).withTopic("logs");
   const alter = { name: "logs", partitions: null, retentionBytes: null, retentionMs: null };
   const ask = (requestId: string) => cluster.run(alterTopic, alter, requestId);
   // The fixture's stamps are a millisecond apart.
@@ -174,8 +167,7 @@ Deno.test("remembered requests are bounded, and none is forgotten within a minut
   ask("q0");
   cluster.index += limits.requestLeastMemoryMs;
   ask("new");
-  const restored = new MetadataMachine();
-  restored.restore(cluster.machine.snapshot());
+  const restored = cluster.restored();
   for (const { requests } of [cluster.machine.state, restored.state]) {
     assertEquals(requests.size, limits.requestAnswers);
     assertEquals(requests.stored().slice(0, 2).map(({ requestId }) => requestId), ["q1", "q2"]);

@@ -6,7 +6,6 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { decodeAnswer, encodeCommand } from "../../../lib/queue/metadata/command.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import type { MetadataView } from "../../../lib/queue/metadata/state.ts";
 import { draws } from "./draws.ts";
 import { clusterOf } from "./fixture.ts";
@@ -125,8 +124,7 @@ Deno.test("random commands keep every invariant, and replicas restored at any po
   for (let seed = 0; seed < 90; seed += 1) {
     const random = new Prng(seed);
     const cluster = clusterOf(random.between(0, 4));
-    let twin = new MetadataMachine();
-    twin.restore(cluster.machine.snapshot());
+    let twin = cluster.restored();
     const seen = new Map<string, string>();
     let before = look(cluster.machine.state);
     for (let step = 0; step < 120; step += 1) {
@@ -158,10 +156,7 @@ Deno.test("random commands keep every invariant, and replicas restored at any po
       checkStep(before, after, seen);
       before = after;
       assertEquals(twin.snapshot(), cluster.machine.snapshot(), `seed ${seed} step ${step}`);
-      if (random.chance(0.1)) {
-        twin = new MetadataMachine();
-        twin.restore(cluster.machine.snapshot());
-      }
+      if (random.chance(0.1)) twin = cluster.restored();
     }
   }
   const topics = ["topics.create", "topics.delete", "topics.alter"];

@@ -5,18 +5,15 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { messagesBetween, nextEpochOffset } from "../../../lib/queue/protocol/mod.ts";
 import { aboveAllSeen, recover } from "../../../lib/queue/metadata/recoveries.ts";
 import { bestOf, canElect, type Survivor } from "../../../lib/queue/metadata/survivors.ts";
-import { type Cluster, clusterOf } from "./fixture.ts";
+import { type Cluster, clusterOf, said } from "./fixture.ts";
 
 const BEFORE = ["r-b1", "r-b2", "r-b3"];
 const AFTER = ["r-b1", "r-b4", "r-b5"];
 
 /** A partition on b1, b2 and b3, as the managers know it. */
 function placed(): Cluster {
-  const cluster = clusterOf(5);
-  cluster.createTopic("t");
-  const { groupId, epoch } = cluster.partition("t");
-  const base = { groupId, epoch, leader: "r-b1", term: 1, startOffset: 0, endOffset: 5 };
-  cluster.report({ partitions: [{ ...base, membershipIndex: 1, voters: BEFORE }] });
+  const cluster = clusterOf(5).withTopic("t");
+  cluster.report({ partitions: [said({ term: 1, endOffset: 5, voters: BEFORE })] });
   return cluster;
 }
 
@@ -63,8 +60,7 @@ Deno.test("a group that moved away from dead brokers is not recovered for their 
 });
 
 Deno.test("a partition two of whose founders lost their disks goes on with the third", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("t");
+  const cluster = clusterOf(3).withTopic("t");
   cluster.register("b2", "r-new2");
   const attempt = () => cluster.run(recover, { ...wish([]), survivor: "r-b1" });
   assertThrows(attempt, TrilogError, "is alive and sound", "two founders are there");

@@ -1,7 +1,6 @@
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import {
   forget,
   noteUses,
@@ -21,14 +20,8 @@ function add(cluster: Cluster, kind: RegistrationKind, topic: string, requestId 
   return cluster.run(register, { kind, topic, partition: null, mayMakeTopic: true }, requestId).id;
 }
 
-function withTopic(): Cluster {
-  const cluster = clusterOf(3);
-  cluster.createTopic("t", 2);
-  return cluster;
-}
-
 Deno.test("numbers are never reused, whatever is forgotten", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("t", 2);
   assertEquals([1, 2, 3].map(() => add(cluster, "producer", "t")), [1, 2, 3]);
   assertEquals(add(cluster, "consumer", "t"), 1);
   cluster.run(forget, { kind: "producer", id: 3 });
@@ -40,7 +33,7 @@ Deno.test("numbers are never reused, whatever is forgotten", () => {
 });
 
 Deno.test("a registration says how many partitions its topic had and has", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("t", 2);
   const id = add(cluster, "consumer", "t");
   cluster.run(alterTopic, { name: "t", partitions: 5, retentionBytes: null, retentionMs: null });
   assertEquals(registrationView(cluster.machine.state, "consumer", id, "t"), {
@@ -71,7 +64,7 @@ Deno.test("entries of earlier versions, which do not say whether the topic may b
 });
 
 Deno.test("a topic takes its registrations along, and those of others stay", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("t", 2);
   cluster.createTopic("u");
   for (const topic of ["t", "u", "t"]) {
     add(cluster, "producer", topic);
@@ -83,7 +76,7 @@ Deno.test("a topic takes its registrations along, and those of others stay", () 
 });
 
 Deno.test("a retired consumer is refused, may be retired again, and then forgotten", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("t", 2);
   const id = add(cluster, "consumer", "t");
   for (let repeat = 0; repeat < 2; repeat += 1) {
     assertEquals(cluster.run(retireConsumer, { id }), { topic: "t" });
@@ -96,7 +89,7 @@ Deno.test("a retired consumer is refused, may be retired again, and then forgott
 });
 
 Deno.test("a repeated request is not registered twice", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("t", 2);
   const id = add(cluster, "producer", "t", "r");
   assertEquals(add(cluster, "producer", "t", "r"), id);
   assertNotEquals(add(cluster, "producer", "t", "s"), id);
@@ -104,7 +97,7 @@ Deno.test("a repeated request is not registered twice", () => {
 });
 
 Deno.test("there are only so many; forgetting one makes room", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("t", 2);
   for (let at = 0; at < limits.registeredConsumers; at += 1) add(cluster, "consumer", "t");
   assertEquals(codeOf(() => add(cluster, "consumer", "t")), "overloaded");
   cluster.run(forget, { kind: "consumer", id: 7 });
@@ -112,7 +105,7 @@ Deno.test("there are only so many; forgetting one makes room", () => {
 });
 
 Deno.test("attack: thousands of registrations are refused, each after a look at a full table", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("t", 2);
   for (let at = 0; at < limits.registeredProducers; at += 1) add(cluster, "producer", "t");
   const producers = cluster.machine.state.producers as Map<number, unknown>;
   let looks = 0;
@@ -127,7 +120,7 @@ Deno.test("attack: thousands of registrations are refused, each after a look at 
 });
 
 Deno.test("attack 9: in a full table, registrations that are not used for a day make room", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("t", 2);
   for (let at = 0; at < limits.registeredProducers; at += 1) add(cluster, "producer", "t");
   assertEquals(codeOf(() => add(cluster, "producer", "t")), "overloaded");
   cluster.timeMs += limits.registrationMemoryMs / 2;
@@ -138,13 +131,12 @@ Deno.test("attack 9: in a full table, registrations that are not used for a day 
 });
 
 Deno.test("a snapshot brings registrations back, and one from before there were any has none", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("t", 2);
   add(cluster, "producer", "t");
   const id = add(cluster, "consumer", "t");
   add(cluster, "consumer", "t");
   cluster.run(retireConsumer, { id });
-  const restored = new MetadataMachine();
-  restored.restore(cluster.machine.snapshot());
+  const restored = cluster.restored();
   assertEquals(restored.state.producers, cluster.machine.state.producers);
   assertEquals([...restored.state.consumers.values()], [
     ...cluster.machine.state.consumers.values(),

@@ -7,14 +7,8 @@ import { throwsWith } from "../../refusals.ts";
 
 const groupId = "p/1/0";
 
-function withTopic(): Cluster {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
-  return cluster;
-}
-
 Deno.test("the leader of the latest term is known, whatever arrives later from an earlier one", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("logs");
   cluster.report({ partitions: [said({ leader: "r-b2", term: 5 })] });
   cluster.report({ partitions: [said({ leader: "r-b3", term: 4 })] });
   const { leader, leaderTerm } = cluster.partition("logs");
@@ -22,7 +16,7 @@ Deno.test("the leader of the latest term is known, whatever arrives later from a
 });
 
 Deno.test("the newest committed membership is kept, though its reporter was deposed", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("logs");
   cluster.report({ partitions: [said({ term: 5, membershipIndex: 9, voters: ["r-b1", "r-b2"] })] });
   cluster.report({ partitions: [said({ term: 6, membershipIndex: 3, voters: ["r-b3"] })] });
   assertEquals(cluster.partition("logs").voters, ["r-b1", "r-b2"]);
@@ -32,14 +26,14 @@ Deno.test("the newest committed membership is kept, though its reporter was depo
 });
 
 Deno.test("a leader without a committed membership reports none", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("logs");
   cluster.report({ partitions: [said({ membershipIndex: 0, voters: ["r-b1"] })] });
   const { leader, voters } = cluster.partition("logs");
   assertEquals([leader, voters], ["r-b1", []]);
 });
 
 Deno.test("offsets only grow, and their growth alone is no new version", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("logs");
   cluster.report({ partitions: [said({ endOffset: 10 })] });
   const { version } = cluster.machine.state;
   cluster.report({ partitions: [said({ startOffset: 4, endOffset: 30 })] });
@@ -49,7 +43,7 @@ Deno.test("offsets only grow, and their growth alone is no new version", () => {
 });
 
 Deno.test("reports of other epochs, unknown groups and unknown brokers are passed over", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("logs");
   const before = cluster.machine.snapshot();
   cluster.report({
     partitions: [
@@ -65,7 +59,7 @@ Deno.test("reports of other epochs, unknown groups and unknown brokers are passe
 
 /** A cluster in which b1 was wiped, so that its old identity is no longer wanted. */
 function withReplacement(): Cluster {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("logs");
   cluster.report({ partitions: [said({ leader: "r-b2" })] });
   cluster.register("b1", "r-new");
   return cluster;
@@ -82,8 +76,7 @@ Deno.test("a wiped broker's identity needs no tombstone, its disk is gone", () =
 
 /** A cluster in which the partition of "logs" is to move from b1 to b4. */
 function withMove(): Cluster {
-  const cluster = clusterOf(4);
-  cluster.createTopic("logs");
+  const cluster = clusterOf(4).withTopic("logs");
   cluster.report({ partitions: [said({ leader: "r-b2" })] });
   cluster.run(place, { topic: "logs", partition: 0, brokers: ["b2", "b3", "b4"] });
   return cluster;
@@ -121,8 +114,7 @@ Deno.test("a replica that is being deleted is not wanted again until it is gone"
 });
 
 Deno.test("a move names three different, known brokers and an existing partition", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
+  const cluster = clusterOf(3).withTopic("logs");
   const all = ["b1", "b2", "b3"];
   const cases: [string, number, string[], string][] = [
     ["none", 0, all, "no_such_topic"],
@@ -138,7 +130,7 @@ Deno.test("a move names three different, known brokers and an existing partition
 });
 
 Deno.test("a wanted replica or a voter is never retired", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("logs");
   const { placedVersion } = cluster.partition("logs");
   const retire = { groupId, epoch: 1, replicaId: "r-b1", placedVersion };
   cluster.report({ retired: [retire] });
@@ -151,7 +143,7 @@ Deno.test("a wanted replica or a voter is never retired", () => {
 });
 
 Deno.test("a tombstone goes when its own version is buried, not when an older one is", () => {
-  const cluster = withTopic();
+  const cluster = clusterOf(3).withTopic("logs");
   cluster.run(deleteTopic, { name: "logs" });
   const { placementVersion: version } = cluster.machine.state;
   cluster.report({ buried: [{ groupId, replicaId: "r-b1", version: version - 1 }] });

@@ -1,7 +1,6 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import {
   configureTopic,
   createConfiguredTopic,
@@ -26,8 +25,7 @@ Deno.test("a topic's options are kept, changed one by one, and gone with the top
   cluster.run(configureTopic, { ...untouched, retentionMs: 9, options: changes });
   assertEquals(options(), [compact, { name: "segment.ms", value: "5" }]);
   assertEquals(cluster.machine.state.topics.get("t")?.settings, { ...unlimited, retentionMs: 9 });
-  const restored = new MetadataMachine();
-  restored.restore(cluster.machine.snapshot());
+  const restored = cluster.restored();
   assertEquals(restored.state.topicOptions, cluster.machine.state.topicOptions);
   cluster.run(deleteTopic, { name: "t" });
   assertEquals(options(), undefined);
@@ -59,8 +57,7 @@ Deno.test("whether a topic returns by use is remembered beyond its deletion", ()
 });
 
 Deno.test("what the managers would have to keep of options is bounded", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("t");
+  const cluster = clusterOf(3).withTopic("t");
   const many = Array.from({ length: limits.topicOptions + 1 }, (_, at) => `o${at}`);
   for (const value of ["", "x".repeat(limits.optionCharacters + 1)]) {
     const options = (value === "" ? many : ["o"]).map((name) => ({ name, value }));
@@ -70,8 +67,7 @@ Deno.test("what the managers would have to keep of options is bounded", () => {
 });
 
 Deno.test("brokers hear that messages go when they are done, in a field that older ones never get", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("t");
+  const cluster = clusterOf(3).withTopic("t");
   const assigned = () => assignmentsView(cluster.machine.state, "r-b1").replicas[0].untilDone;
   assertEquals(assigned(), false);
   const set = (value: string | null) =>

@@ -38,9 +38,15 @@ function settle(cluster: Cluster): void {
 
 /** A settled cluster of brokers b1 to bN with one topic. */
 function settled(brokers: number, count: number): Cluster {
-  const cluster = clusterOf(brokers);
-  cluster.createTopic("t", count);
+  const cluster = clusterOf(brokers).withTopic("t", count);
   settle(cluster);
+  return cluster;
+}
+
+/** Brokers b1 to bN, each in its rack. */
+function inRacks(racks: readonly string[]): Cluster {
+  const cluster = clusterOf(0);
+  for (const [at, rack] of racks.entries()) cluster.register(`b${at + 1}`, `r-b${at + 1}`, rack);
   return cluster;
 }
 
@@ -175,11 +181,7 @@ Deno.test("what a person placed is evened out only when a person wants it", () =
 });
 
 Deno.test("evening out never puts more replicas of a partition into one rack", () => {
-  const cluster = clusterOf(0);
-  for (const [at, rack] of ["east", "east", "west", "west", "north"].entries()) {
-    cluster.register(`b${at + 1}`, `r-b${at + 1}`, rack);
-  }
-  cluster.createTopic("t", 12);
+  const cluster = inRacks(["east", "east", "west", "west", "north"]).withTopic("t", 12);
   settle(cluster);
   cluster.register("b6", "r-b6", "north");
   carryOut(cluster, auto);
@@ -192,11 +194,7 @@ Deno.test("evening out never puts more replicas of a partition into one rack", (
 });
 
 Deno.test("replicas that share a rack are spread again when a broker of another rack is free", () => {
-  const cluster = clusterOf(0);
-  for (const [at, rack] of ["east", "east", "west", "west", "north", "north"].entries()) {
-    cluster.register(`b${at + 1}`, `r-b${at + 1}`, rack);
-  }
-  cluster.createTopic("t", 15);
+  const cluster = inRacks(["east", "east", "west", "west", "north", "north"]).withTopic("t", 15);
   settle(cluster);
   const { state } = cluster.machine;
   const shared = () =>
@@ -245,12 +243,9 @@ Deno.test("whatever happens to brokers, upkeep comes to an end with even loads a
   for (let seed = 0; seed < 40; seed += 1) {
     const random = new Prng(seed);
     const racks = random.chance(0.5) ? ["", "", ""] : ["east", "west", "north"];
-    const cluster = clusterOf(0);
     const rackOf = (number: number) => racks[number % racks.length];
     const brokers = random.between(4, 7);
-    for (let number = 1; number <= brokers; number += 1) {
-      cluster.register(`b${number}`, `r-b${number}`, rackOf(number));
-    }
+    const cluster = inRacks(Array.from({ length: brokers }, (_, at) => rackOf(at + 1)));
     cluster.createTopic("t", random.between(1, 12));
     settle(cluster);
     const { state } = cluster.machine;
@@ -302,14 +297,8 @@ Deno.test("thousands of partitions are planned and drained without stopping the 
 });
 
 Deno.test("a small rack among hundreds of brokers does not stop the leading manager", () => {
-  const cluster = clusterOf(0);
-  for (let number = 1; number <= 200; number += 1) {
-    cluster.register(
-      `b${number}`,
-      `r-b${number}`,
-      number <= 4 ? "a" : number % 2 === 0 ? "b" : "c",
-    );
-  }
+  const rackOf = (number: number) => number <= 4 ? "a" : number % 2 === 0 ? "b" : "c";
+  const cluster = inRacks(Array.from({ length: 200 }, (_, at) => rackOf(at + 1)));
   for (const topic of ["t1", "t2", "t3", "t4"]) cluster.createTopic(topic, 1_000);
   settle(cluster);
   const startMs = processorMs();

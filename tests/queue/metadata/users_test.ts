@@ -1,5 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { decodeAnswer, encodeCommand } from "../../../lib/queue/metadata/command.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
@@ -14,35 +14,33 @@ import {
 } from "../../../lib/queue/metadata/users.ts";
 import type { AuditEntry, Grant } from "../../../lib/queue/protocol/users.ts";
 import { clusterOf, verifiersOf } from "./fixture.ts";
+import { throwsWith } from "../../refusals.ts";
 
 const administers: Grant = { right: "admin", topics: "*" };
 
-function refusal(act: () => unknown): string {
-  const error = assertThrows(act, TrilogError);
-  return `${error.code}: ${error.message}`;
+/** Demands a refusal with this code and exactly this message. */
+function refuses(code: ErrorCode, act: () => unknown, message: string): void {
+  assertEquals(throwsWith(code, act).message, message);
 }
 
 Deno.test("the first user administers the cluster, and the last one that does cannot go", () => {
   const cluster = clusterOf(3);
   const add = (user: string, ...grants: Grant[]) =>
     cluster.run(addUser, { user, verifiers: verifiersOf(1), grants });
-  assertEquals(
-    refusal(() => add("alice", { right: "produce", topics: "*" })),
-    "invalid_argument: Cannot add user alice: the first user must administer the cluster " +
+  refuses(
+    "invalid_argument",
+    () => add("alice", { right: "produce", topics: "*" }),
+    "Cannot add user alice: the first user must administer the cluster " +
       "(--admin), since clients that do not log in are refused from then on",
   );
   add("alice", administers);
   add("bob");
-  assertEquals(refusal(() => add("bob")), "user_exists: Cannot add user bob: it exists");
+  refuses("user_exists", () => add("bob"), "Cannot add user bob: it exists");
   const last = "alice is the only user that administers the cluster";
-  assertEquals(
-    refusal(() => cluster.run(removeUser, { user: "alice" })),
-    `last_admin: Cannot remove user alice: ${last}`,
-  );
-  assertEquals(
-    refusal(() => cluster.run(setGrant, { user: "alice", grant: administers, granted: false })),
-    `last_admin: Cannot revoke rights of user alice: ${last}`,
-  );
+  const remove = () => cluster.run(removeUser, { user: "alice" });
+  const revoke = () => cluster.run(setGrant, { user: "alice", grant: administers, granted: false });
+  refuses("last_admin", remove, `Cannot remove user alice: ${last}`);
+  refuses("last_admin", revoke, `Cannot revoke rights of user alice: ${last}`);
   cluster.run(setGrant, { user: "bob", grant: administers, granted: true });
   cluster.run(removeUser, { user: "alice" });
   cluster.run(removeUser, { user: "bob" });
@@ -62,19 +60,15 @@ Deno.test("rights are given once, taken exactly, and named by a topic or a begin
     right: "produce",
     topics: "logs-*",
   }]);
-  assertEquals(
-    refusal(() => change("produce", "logs", false)),
-    "invalid_argument: Cannot revoke rights of user alice: it has no right produce for logs",
-  );
+  const lacks = "Cannot revoke rights of user alice: it has no right produce for logs";
+  refuses("invalid_argument", () => change("produce", "logs", false), lacks);
   change("produce", "logs-*", false);
   assertEquals(grants().length, 1);
   for (const topics of ["a*b", "**", "a b", "../x"]) {
-    assertEquals(refusal(() => change("produce", topics, true)).split(":")[0], "invalid_argument");
+    throwsWith("invalid_argument", () => change("produce", topics, true));
   }
-  assertEquals(
-    refusal(() => cluster.run(removeUser, { user: "carol" })),
-    "no_such_user: Cannot remove user carol: there is no such user",
-  );
+  const remove = () => cluster.run(removeUser, { user: "carol" });
+  refuses("no_such_user", remove, "Cannot remove user carol: there is no such user");
 });
 
 Deno.test("a snapshot brings users, their verifiers and the audit log; listeners hear of changes", () => {

@@ -17,9 +17,17 @@ const groupId = "p/1/0";
 const voters = ["r-b1", "r-b2", "r-b3"];
 const report = said({ leader: "r-b2", term: 4, endOffset: 7 });
 
+/** What a leading manager remembers that has heard nobody. */
+const nothingHeard = {
+  silentMs: () => null,
+  commitMs: () => null,
+  repairing: () => new Map(),
+  leaders: () => new Map(),
+  led: () => undefined,
+};
+
 Deno.test("metadata for clients passes the protocol's own check", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs", 2);
+  const cluster = clusterOf(3).withTopic("logs", 2);
   cluster.createTopic("events");
   cluster.report({ partitions: [report] });
   const { state } = cluster.machine;
@@ -38,8 +46,7 @@ Deno.test("metadata for clients passes the protocol's own check", () => {
 });
 
 Deno.test("a founder gets the order to found, a retired one that is wanted again does not", () => {
-  const cluster = clusterOf(4);
-  cluster.createTopic("logs");
+  const cluster = clusterOf(4).withTopic("logs");
   const founding = () => assignmentsView(cluster.machine.state, "r-b1").replicas[0]?.bootstrap;
   assertEquals(founding(), true);
   const away = ["r-b2", "r-b3", "r-b4"];
@@ -58,16 +65,14 @@ Deno.test("a founder gets the order to found, a retired one that is wanted again
 });
 
 Deno.test("a joining broker gets the founders' membership but does not found", () => {
-  const cluster = clusterOf(4);
-  cluster.createTopic("logs");
+  const cluster = clusterOf(4).withTopic("logs");
   cluster.run(place, { topic: "logs", partition: 0, brokers: ["b2", "b3", "b4"] });
   const [assigned] = assignmentsView(cluster.machine.state, "r-b4").replicas;
   assertEquals([assigned.bootstrap, [...assigned.founders].sort()], [false, voters]);
 });
 
 Deno.test("assignments name tombstones, and every identity's last address", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
+  const cluster = clusterOf(3).withTopic("logs");
   cluster.createTopic("events");
   cluster.run(deleteTopic, { name: "logs" });
   cluster.register("b2", "r-new");
@@ -85,16 +90,14 @@ Deno.test("assignments name tombstones, and every identity's last address", () =
 });
 
 Deno.test("a broker that nothing concerns is assigned nothing", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
+  const cluster = clusterOf(3).withTopic("logs");
   cluster.register("b4");
   const { replicas, tombstones } = assignmentsView(cluster.machine.state, "r-b4");
   assertEquals([replicas, tombstones], [[], []]);
 });
 
 Deno.test("status counts what each broker leads and hosts, with what the leader remembers", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs", 2);
+  const cluster = clusterOf(3).withTopic("logs", 2);
   cluster.report({ partitions: [report] });
   const memory = {
     silentMs: (id: string) => id === "r-b1" ? 12 : null,
@@ -116,16 +119,13 @@ Deno.test("status counts what each broker leads and hosts, with what the leader 
 });
 
 Deno.test("a partition is led by the broker whose last heartbeat says so, whatever was reported before", () => {
-  const cluster = clusterOf(3);
-  cluster.createTopic("logs");
+  const cluster = clusterOf(3).withTopic("logs");
   cluster.report({ partitions: [report] });
   const heartbeats = new Heartbeats();
   const heard = new Set<string>();
   const memory = {
+    ...nothingHeard,
     silentMs: (id: string) => heard.has(id) ? 12 : null,
-    commitMs: () => null,
-    repairing: () => new Map(),
-    led: () => undefined,
     leaders: () => heartbeats.leaders(),
   };
   const leader = () => partitionStatuses(cluster.machine.state, memory)[0].leader;
@@ -160,8 +160,7 @@ Deno.test("metadata of a few topics cost no more where there are thousands of ot
 });
 
 Deno.test("the partitions are not counted again for each broker", () => {
-  const cluster = clusterOf(100);
-  cluster.createTopic("logs", 100);
+  const cluster = clusterOf(100).withTopic("logs", 100);
   const { state } = cluster.machine;
   let reads = 0;
   const watched: MetadataView = Object.create(state, {
@@ -172,14 +171,7 @@ Deno.test("the partitions are not counted again for each broker", () => {
       },
     },
   });
-  const memory = {
-    silentMs: () => null,
-    commitMs: () => null,
-    repairing: () => new Map(),
-    leaders: () => new Map(),
-    led: () => undefined,
-  };
-  const statuses = brokerStatuses(watched, memory);
+  const statuses = brokerStatuses(watched, nothingHeard);
   assertEquals(statuses.reduce((sum, { hosted }) => sum + hosted, 0), 300);
   assertEquals(statuses.reduce((sum, { held }) => sum + held, 0), 300);
   assert(reads < 10, `${reads} times`);

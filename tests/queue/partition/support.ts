@@ -76,6 +76,18 @@ export function consumerIn(machine: PartitionMachine, consumer: number) {
   return { left: machine.messagesFrom(next ?? machine.startOffset), turn };
 }
 
+type KeepOffset = PartitionCommand & { kind: "keep_offset" };
+
+/** The command by which a Kafka client keeps an offset. */
+export function keeping(
+  group: string,
+  offset: number | null,
+  more: Partial<KeepOffset> = {},
+): KeepOffset {
+  const claimant = { group, born: 0, generation: 1, member: "m" };
+  return { kind: "keep_offset", ...claimant, offset, metadata: null, leaderEpoch: null, ...more };
+}
+
 /** Any command about a position, of a few groups and consumers; `end`: of the partition. */
 export function randomPosition(random: Prng, end: number): PositionCommand {
   const group = random.pick(["g1", "g2", "g3"]);
