@@ -9,8 +9,7 @@ import { rejectsWith } from "../../refusals.ts";
 
 /** A cluster with a topic `t` that has a leader, and a client of it. */
 async function started(harness: Harness): Promise<{ cluster: QueueCluster; client: Client }> {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.createTopic("t");
+  const cluster = await QueueCluster.withTopic(harness);
   await cluster.leader("t");
   const client = await Client.connect({ bootstrap: cluster.bootstrap.split(",") });
   harness.defer(() => client.close());

@@ -47,10 +47,7 @@ processes.test("members that join in crowds share a hundred partitions, and lead
   // The homes of groups elect their first leaders before any are counted.
   await cluster.done(["consume", "probe", "--group", "first"]);
   await cluster.allOk();
-  await eventually("every partition to be led by its first replica", async () => {
-    const { partitions, homes } = await cluster.status();
-    return [...partitions, ...homes].every(({ leader, replicas }) => leader === replicas[0]);
-  });
+  await cluster.leadersSettled();
   const bootstrap = cluster.bootstrap.split(",");
   const newClient = () => Client.unconnected({ bootstrap });
   const clients = [newClient()];

@@ -11,17 +11,13 @@ function basic(name: string, password: string) {
   return { authorization: `Basic ${btoa(`${name}:${password}`)}` };
 }
 
+function userOf(name: string, grants: readonly Grant[], password = `password of ${name}`) {
+  return { name, grants, verifiers: verifiersOf(password, newSalt), createdAtMs: 1 };
+}
+
 function accessOf(users: Readonly<Record<string, readonly Grant[]>>): Access {
   const access = new Access(true);
-  access.take(
-    2,
-    Object.entries(users).map(([name, grants]) => ({
-      name,
-      grants,
-      verifiers: verifiersOf(`password of ${name}`, newSalt),
-      createdAtMs: 1,
-    })),
-  );
+  access.take(2, Object.entries(users).map(([name, grants]) => userOf(name, grants)));
   return access;
 }
 
@@ -33,38 +29,26 @@ Deno.test("a user asks over HTTP for what its rights allow, and for nothing with
   const api = new Api({ access, token: "for-clients" });
   const root = basic("root", "password of root");
   const shop = basic("shop", "password of shop");
-  assertEquals(await api.refused("POST /topics", { name: "orders" }), [401, "unauthorized"]);
-  assertEquals(await api.refused("GET /topics", undefined, basic("shop", "password of root")), [
+  await api.refuses(401, "unauthorized", "POST /topics", { name: "orders" });
+  await api.refuses(
     401,
     "unauthorized",
-  ]);
-  assertEquals(await api.refused("POST /topics", { name: "orders" }, shop), [
-    403,
-    "not_authorized",
-  ]);
+    "GET /topics",
+    undefined,
+    basic("shop", "password of root"),
+  );
+  await api.refuses(403, "not_authorized", "POST /topics", { name: "orders" }, shop);
   assertEquals((await api.ask("POST /topics", { name: "orders" }, root)).http, 200);
   const { producer_id } = await api.ask("POST /producer/register", { topic: "orders" }, shop);
   const message = { topic: "orders", producer_id, message: "one" };
   assertEquals((await api.ask("POST /producer/produce", message, shop)).offset, 0);
   const register = { topic: "orders" };
-  assertEquals(await api.refused("POST /consumer/register", register, shop), [
-    403,
-    "not_authorized",
-  ]);
-  assertEquals(await api.refused("POST /producer/register", { topic: "new" }, shop), [
-    403,
-    "not_authorized",
-  ]);
+  await api.refuses(403, "not_authorized", "POST /consumer/register", register, shop);
+  await api.refuses(403, "not_authorized", "POST /producer/register", { topic: "new" }, shop);
   const bearer = { authorization: "Bearer for-clients" };
   const { consumer_id } = await api.ask("POST /consumer/register", register, bearer);
-  assertEquals(await api.refused("DELETE /consumer", { consumer_id }, shop), [
-    403,
-    "not_authorized",
-  ]);
-  assertEquals(await api.refused("POST /brokers/drain", { broker: "b1" }, shop), [
-    403,
-    "not_authorized",
-  ]);
+  await api.refuses(403, "not_authorized", "DELETE /consumer", { consumer_id }, shop);
+  await api.refuses(403, "not_authorized", "POST /brokers/drain", { broker: "b1" }, shop);
   assertEquals((await api.ask("GET /topics", undefined, shop)).http, 200);
 });
 
@@ -107,14 +91,8 @@ Deno.test("a changed password ends a remembered login, and a removed user's too"
   const root = basic("root", "password of root");
   assertEquals((await api.ask("GET /topics", undefined, root)).http, 200);
   assertEquals((await api.ask("GET /topics", undefined, root)).http, 200);
-  const [changed] = [{
-    name: "root",
-    grants: [],
-    verifiers: verifiersOf("another", newSalt),
-    createdAtMs: 1,
-  }];
-  access.take(3, [changed]);
-  assertEquals(await api.refused("GET /topics", undefined, root), [401, "unauthorized"]);
+  access.take(3, [userOf("root", [], "another")]);
+  await api.refuses(401, "unauthorized", "GET /topics", undefined, root);
   access.take(4, []);
   assertEquals((await api.ask("GET /topics")).http, 200, "without users all is open");
 });
@@ -127,11 +105,10 @@ Deno.test("attack: the session of a browser outlives the user and the password",
   const { headers } = await api.ask("POST /session", undefined, ann);
   const session = { headers: { cookie: headers["set-cookie"].split(";")[0] } };
   assertEquals((await api.ask("GET /topics", undefined, session)).http, 200);
-  const user = { name: "ann", grants, createdAtMs: 1 };
-  const root = { name: "root", grants, createdAtMs: 1, verifiers: verifiersOf("r", newSalt) };
-  access.take(3, [root, { ...user, verifiers: verifiersOf("password of ann", newSalt) }]);
+  const root = userOf("root", grants, "r");
+  access.take(3, [root, userOf("ann", grants)]);
   assertEquals((await api.ask("GET /topics", undefined, session)).http, 200);
-  access.take(4, [root, { ...user, verifiers: verifiersOf("another", newSalt) }]);
+  access.take(4, [root, userOf("ann", grants, "another")]);
   assertEquals((await api.ask("GET /topics", undefined, session)).http, 401);
   access.take(5, [root]);
   assertEquals((await api.ask("GET /topics", undefined, session)).http, 401);
@@ -153,11 +130,11 @@ Deno.test("before the users are known only the token proves anything", async () 
   const access = new Access(false);
   const shop = basic("shop", "password of shop");
   const open = new Api({ access });
-  assertEquals(await open.refused("GET /topics"), [503, "unavailable"]);
-  assertEquals(await open.refused("GET /topics", undefined, shop), [503, "unavailable"]);
+  await open.refuses(503, "unavailable", "GET /topics");
+  await open.refuses(503, "unavailable", "GET /topics", undefined, shop);
   const closed = new Api({ access, token: "for-clients" });
-  assertEquals(await closed.refused("GET /topics"), [401, "unauthorized"]);
-  assertEquals(await closed.refused("GET /topics", undefined, shop), [503, "unavailable"]);
+  await closed.refuses(401, "unauthorized", "GET /topics");
+  await closed.refuses(503, "unavailable", "GET /topics", undefined, shop);
   const bearer = { authorization: "Bearer for-clients" };
   assertEquals((await closed.ask("GET /topics", undefined, bearer)).http, 200);
 });

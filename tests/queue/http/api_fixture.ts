@@ -10,6 +10,7 @@ import { HttpApi } from "../../../lib/queue/http/api.ts";
 import type { HttpRequest } from "../../../lib/queue/http/message.ts";
 import type { Observation } from "../../../lib/queue/http/observation.ts";
 import { FakeQueue } from "./fake_queue.ts";
+import { alterTopic } from "../../../lib/queue/metadata/topics.ts";
 
 export interface Answered {
   readonly http: number;
@@ -100,8 +101,28 @@ export class Api {
     return [http, code];
   }
 
+  /** Demands that a request fails with this HTTP status and code. */
+  async refuses(
+    http: number,
+    code: string,
+    line: string,
+    parameters?: object,
+    asked?: Asked,
+  ): Promise<void> {
+    assertEquals(await this.refused(line, parameters, asked), [http, code], line);
+  }
+
   async topic(name: string, partitions = 1): Promise<void> {
     await this.done("POST /topics", { name, number_of_partitions: partitions });
+  }
+
+  widen(name: string, partitions: number): void {
+    this.queue.cluster.run(alterTopic, {
+      name,
+      partitions,
+      retentionBytes: null,
+      retentionMs: null,
+    });
   }
 
   async producer(topic: string): Promise<number> {
@@ -119,10 +140,14 @@ export class Api {
     return `${partition}@${offset}`;
   }
 
+  /** The whole answer to a consumer. */
+  next(topic: string, id: number, more: object = {}): Promise<Answered> {
+    return this.done("GET /consumer/consume", { topic, consumer_id: id, ...more });
+  }
+
   /** Consumes; gives `MESSAGE PARTITION@OFFSET`, or null. */
   async consume(topic: string, id: number, more: object = {}): Promise<string | null> {
-    const parameters = { topic, consumer_id: id, ...more };
-    const { message, partition, offset } = await this.done("GET /consumer/consume", parameters);
+    const { message, partition, offset } = await this.next(topic, id, more);
     return message === null ? null : `${message} ${partition}@${offset}`;
   }
 

@@ -8,9 +8,9 @@ import { FakeQueue } from "./fake_queue.ts";
 
 Deno.test("a path that is not there is 404, a method that is not is 405 and says which are", async () => {
   const api = new Api();
-  assertEquals(await api.refused("GET /nothing"), [404, "no_such_route"]);
-  assertEquals(await api.refused("GET /topics/"), [404, "no_such_route"]);
-  assertEquals(await api.refused("GET /__proto__"), [404, "no_such_route"]);
+  await api.refuses(404, "no_such_route", "GET /nothing");
+  await api.refuses(404, "no_such_route", "GET /topics/");
+  await api.refuses(404, "no_such_route", "GET /__proto__");
   const answer = await api.ask("PUT /topics");
   assertEquals([answer.http, answer.status, answer.code], [405, "failure", "no_such_route"]);
   assertEquals(answer.headers.allow, "POST, GET, DELETE, HEAD");
@@ -132,7 +132,7 @@ Deno.test("each failure has its HTTP status, and one that may pass says when to 
 Deno.test("a fault of our own is answered, too", async () => {
   const api = new Api();
   api.queue.failure = new TypeError("oh") as TrilogError;
-  assertEquals(await api.refused("GET /topics"), [500, "internal"]);
+  await api.refuses(500, "internal", "GET /topics");
 });
 
 Deno.test("a request that lasts is answered all the same, and its work is called off", async () => {
@@ -156,27 +156,24 @@ Deno.test("topics are made once, listed and deleted", async () => {
   const api = new Api();
   assertEquals((await api.done("POST /topics", { name: "b" })).message.includes("b"), true);
   await api.done("POST /topics", { topic_name: "a", number_of_partitions: 3 });
-  assertEquals(await api.refused("POST /topics", { name: "a" }), [409, "topic_exists"]);
+  await api.refuses(409, "topic_exists", "POST /topics", { name: "a" });
   assertEquals((await api.ask("GET /topics")).topics, ["a", "b"]);
   assertEquals((await api.ask("GET /topics?stale=true")).topics, ["a", "b"]);
   assertEquals(api.queue.cluster.machine.state.topics.get("a")!.partitions.length, 3);
   await api.done("DELETE /topics", { name: "a" });
-  assertEquals(await api.refused("DELETE /topics?name=a"), [404, "no_such_topic"]);
+  await api.refuses(404, "no_such_topic", "DELETE /topics?name=a");
   assertEquals((await api.ask("GET /topics")).topics, ["b"]);
 });
 
 Deno.test("names and counts that cannot be are refused by the managers themselves", async () => {
   const api = new Api();
   for (const name of ["", "..", "a/b", "x".repeat(250), "a\nb"]) {
-    assertEquals(await api.refused("POST /topics", { name }), [400, "invalid_topic"]);
-    assertEquals(await api.refused("POST /producer/register", { topic: name }), [
-      400,
-      "invalid_topic",
-    ]);
+    await api.refuses(400, "invalid_topic", "POST /topics", { name });
+    await api.refuses(400, "invalid_topic", "POST /producer/register", { topic: name });
   }
   for (const number_of_partitions of [0, 1025]) {
     const parameters = { name: "t", number_of_partitions };
-    assertEquals(await api.refused("POST /topics", parameters), [400, "invalid_argument"]);
+    await api.refuses(400, "invalid_argument", "POST /topics", parameters);
   }
   assertEquals((await api.ask("GET /topics")).topics, []);
 });
@@ -214,11 +211,8 @@ Deno.test("a broker is drained, taken back and removed by name", async () => {
   const api = new Api();
   const { machine } = api.queue.cluster;
   await api.topic("t");
-  assertEquals(await api.refused("POST /brokers/drain", { broker: "b9" }), [404, "no_such_broker"]);
-  assertEquals(await api.refused("POST /brokers/drain", { broker: "b1" }), [
-    503,
-    "not_enough_brokers",
-  ]);
+  await api.refuses(404, "no_such_broker", "POST /brokers/drain", { broker: "b9" });
+  await api.refuses(503, "not_enough_brokers", "POST /brokers/drain", { broker: "b1" });
   api.queue.cluster.register("b4");
   assert((await api.done("POST /brokers/drain", { broker: "b1" })).message.includes("b1"));
   assert(machine.state.draining.has("b1"));

@@ -2,7 +2,6 @@ import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { alterTopic } from "../../../lib/queue/metadata/topics.ts";
 import { Api } from "./api_fixture.ts";
 
 /** A topic with a producer, a consumer and messages named by partition and number. */
@@ -18,25 +17,14 @@ async function filled(partitions: number, each: number) {
   return { api, producer, consumer: await api.consumer("t") };
 }
 
-function widen(api: Api, partitions: number): void {
-  const fields = { name: "t", partitions, retentionBytes: null, retentionMs: null };
-  api.queue.cluster.run(alterTopic, fields);
-}
-
 Deno.test("a consumer of an unknown topic or partition cannot be registered", async () => {
   const api = new Api();
-  assertEquals(await api.refused("POST /consumer/register", { topic: "t" }), [
-    404,
-    "no_such_topic",
-  ]);
+  await api.refuses(404, "no_such_topic", "POST /consumer/register", { topic: "t" });
   await api.topic("t", 2);
   const answer = await api.done("POST /consumer/register", { topic: "t", partition: 1 });
   assertEquals([answer.consumer_id, answer.partition_count], [1, 2]);
   const parameters = { topic: "t", partition: 2 };
-  assertEquals(await api.refused("POST /consumer/register", parameters), [
-    404,
-    "no_such_partition",
-  ]);
+  await api.refuses(404, "no_such_partition", "POST /consumer/register", parameters);
 });
 
 Deno.test("a repeated registration with a request id gets the first number", async () => {
@@ -54,22 +42,10 @@ Deno.test("partitions are taken in turn, empty ones are skipped, and the end is 
   await api.produce("t", producer, "1.2", { partition: 1 });
   const consumed = [];
   for (let at = 0; at < 7; at += 1) consumed.push(await api.consume("t", consumer));
-  assertEquals(consumed.map((one) => one!.split(" ")[0]), [
-    "0.0",
-    "1.0",
-    "2.0",
-    "0.1",
-    "1.1",
-    "2.1",
-    "1.2",
-  ]);
-  const end = await api.done("GET /consumer/consume", { topic: "t", consumer_id: consumer });
-  assertEquals([end.message, end.partition, end.offset, end.skipped], [
-    null,
-    null,
-    null,
-    undefined,
-  ]);
+  const messages = consumed.map((one) => one!.split(" ")[0]);
+  assertEquals(messages, ["0.0", "1.0", "2.0", "0.1", "1.1", "2.1", "1.2"]);
+  const { message, partition, offset, skipped } = await api.next("t", consumer);
+  assertEquals([message, partition, offset, skipped], [null, null, null, undefined]);
   await api.produce("t", producer, "late", { partition: 2 });
   assertEquals(await api.consume("t", consumer), "late 2@2");
 });
@@ -97,10 +73,10 @@ Deno.test("a consumer of one partition sees that one, and so does one that names
   const bound = await api.consumer("t", 1);
   assertEquals(await api.drain("t", bound), ["1.0"]);
   const parameters = { topic: "t", consumer_id: bound, partition: 0 };
-  assertEquals(await api.refused("GET /consumer/consume", parameters), [400, "invalid_argument"]);
-  assertEquals(await api.refused("GET /size", parameters), [400, "invalid_argument"]);
+  await api.refuses(400, "invalid_argument", "GET /consumer/consume", parameters);
+  await api.refuses(400, "invalid_argument", "GET /size", parameters);
   const unknown = { topic: "t", consumer_id: consumer, partition: 2 };
-  assertEquals(await api.refused("GET /consumer/consume", unknown), [404, "no_such_partition"]);
+  await api.refuses(404, "no_such_partition", "GET /consumer/consume", unknown);
 });
 
 Deno.test("the size is what is left, per partition and in sum", async () => {
@@ -159,7 +135,7 @@ Deno.test("a repeat with its request id gets the same message, or the same empti
 Deno.test("a repeat finds its message although the topic has got more partitions", async () => {
   const { api, producer, consumer } = await filled(2, 2);
   const first = await api.consume("t", consumer, { request_id: "r" });
-  widen(api, 5);
+  api.widen("t", 5);
   for (const partition of [2, 3, 4]) await api.produce("t", producer, "new", { partition });
   assertEquals(await api.consume("t", consumer, { request_id: "r" }), first);
   const rest: (string | null)[] = [];
@@ -278,12 +254,11 @@ Deno.test("behind the retention limit a consumer goes on at the first message an
   const { api, consumer } = await filled(1, 6);
   assertEquals(await api.consume("t", consumer, { request_id: "a" }), "0.0 0@0");
   api.queue.partition("t", 0).trimBefore(4);
-  const parameters = { topic: "t", consumer_id: consumer, request_id: "b" };
   for (let repeat = 0; repeat < 2; repeat += 1) {
-    const answer = await api.done("GET /consumer/consume", parameters);
+    const answer = await api.next("t", consumer, { request_id: "b" });
     assertEquals([answer.message, answer.offset, answer.skipped], ["0.4", 4, 3]);
   }
-  const next = await api.done("GET /consumer/consume", { topic: "t", consumer_id: consumer });
+  const next = await api.next("t", consumer);
   assertEquals([next.message, next.skipped], ["0.5", undefined]);
 });
 
@@ -291,10 +266,9 @@ Deno.test("a repeat whose message retention has taken gets the next one, and the
   const { api, consumer } = await filled(1, 4);
   assertEquals(await api.consume("t", consumer, { request_id: "a" }), "0.0 0@0");
   api.queue.partition("t", 0).trimBefore(2);
-  const parameters = { topic: "t", consumer_id: consumer, request_id: "a" };
   for (let repeat = 0; repeat < 2; repeat += 1) {
     api.queue.repeated = 1;
-    const answer = await api.done("GET /consumer/consume", parameters);
+    const answer = await api.next("t", consumer, { request_id: "a" });
     assertEquals([answer.message, answer.offset, answer.skipped], ["0.2", 2, 2]);
   }
   assertEquals(await api.consume("t", consumer, { request_id: "b" }), "0.3 0@3");
@@ -305,8 +279,7 @@ Deno.test("a message that retention takes before it is read is passed over", asy
     const { api, consumer } = await filled(1, 3);
     const partition = api.queue.partition("t", 0);
     partition.meanwhile = () => partition.trimBefore(1);
-    const parameters = { topic: "t", consumer_id: consumer, ...more };
-    const answer = await api.done("GET /consumer/consume", parameters);
+    const answer = await api.next("t", consumer, more);
     assertEquals([answer.message, answer.skipped], ["0.1", 1]);
   }
 });
@@ -328,7 +301,7 @@ Deno.test("what is no text is given in base64 as well", async () => {
     builder.add(null, value, 1_000);
     api.queue.partition("t", 0).propose(builder.finish());
   }
-  const consume = () => api.done("GET /consumer/consume", { topic: "t", consumer_id: consumer });
+  const consume = () => api.next("t", consumer);
   const binary = await consume();
   assertEquals([binary.message, binary.message_base64], ["\ufffdA", "/0E="]);
   const text = await consume();
@@ -345,7 +318,7 @@ Deno.test("a deleted consumer leaves nothing behind", async () => {
   for (const partition of [0, 1]) {
     assertEquals(api.queue.partition("t", partition).machine.describe().consumers, []);
   }
-  assertEquals(await api.refused("DELETE /consumer", { id: consumer }), [404, "no_such_consumer"]);
+  await api.refuses(404, "no_such_consumer", "DELETE /consumer", { id: consumer });
 });
 
 Deno.test("a deletion that broke off has the consumer refused and can be finished", async () => {
@@ -353,9 +326,9 @@ Deno.test("a deletion that broke off has the consumer refused and can be finishe
   await api.consume("t", consumer);
   api.queue.lostAnswers = 1;
   const id = { consumer_id: consumer };
-  assertEquals(await api.refused("DELETE /consumer", id), [503, "outcome_unknown"]);
+  await api.refuses(503, "outcome_unknown", "DELETE /consumer", id);
   const parameters = { topic: "t", consumer_id: consumer };
-  assertEquals(await api.refused("GET /consumer/consume", parameters), [404, "no_such_consumer"]);
+  await api.refuses(404, "no_such_consumer", "GET /consumer/consume", parameters);
   await api.done("DELETE /consumer", id);
   assert(!api.queue.cluster.machine.state.consumers.has(consumer));
 });
@@ -363,15 +336,13 @@ Deno.test("a deletion that broke off has the consumer refused and can be finishe
 Deno.test("behind a message the partition is asked once, also where another manager came between", async () => {
   const api = new Api();
   const other = new Api({}, api.queue);
-  await api.done("POST /topics", { name: "t" });
-  const { producer_id } = await api.done("POST /producer/register", { topic: "t" });
-  for (const message of ["a", "b", "c", "d"]) {
-    await api.done("POST /producer/produce", { topic: "t", producer_id, message });
-  }
-  const { consumer_id } = await api.done("POST /consumer/register", { topic: "t" });
+  await api.topic("t");
+  const producer = await api.producer("t");
+  for (const message of ["a", "b", "c", "d"]) await api.produce("t", producer, message);
+  const consumer = await api.consumer("t");
   const consume = async (manager: Api) => {
     const from = api.queue.asked.length;
-    const { message } = await manager.done("GET /consumer/consume", { topic: "t", consumer_id });
+    const { message } = await manager.next("t", consumer);
     return [message, ...api.queue.asked.slice(from).map((asked) => asked.split(" ")[0])];
   };
   const position = "broker.consumer_position";

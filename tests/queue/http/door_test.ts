@@ -8,10 +8,8 @@ import { HttpServer } from "../../../lib/queue/http/system_server.ts";
 import { HttpDoor } from "../../../lib/queue/http/system_stream.ts";
 import { newClient, RawSocket, TestNode, until } from "../../consensus/net/helpers.ts";
 
-async function withDoor(
-  test: (node: TestNode, seen: HttpRequest[]) => Promise<void>,
-  arrivalMs = 60_000,
-): Promise<void> {
+/** A node whose port serves HTTP too, to the end of the block. */
+function nodeWithDoor(arrivalMs = 60_000) {
   const seen: HttpRequest[] = [];
   const handle = (request: HttpRequest) => {
     seen.push(request);
@@ -20,42 +18,36 @@ async function withDoor(
   const node = new TestNode();
   const server = HttpServer.behind({ clock: systemClock, handle, arrivalMs });
   node.mux.register(new HttpDoor(server));
-  try {
-    await test(node, seen);
-  } finally {
-    await server.close();
-    await node.close();
-  }
+  const close = () => server.close().then(() => node.close());
+  return { node, seen, [Symbol.asyncDispose]: close };
 }
 
 Deno.test("HTTP and our own protocol share a port", async () => {
-  await withDoor(async (node, seen) => {
-    const body = "x".repeat(200_000);
-    const answer = await fetch(`http://${node.address}/a?b=c`, { method: "POST", body });
-    const { path, body: returned } = await answer.json();
-    assertEquals([path, returned.length], ["/a", body.length]);
-    assertEquals([seen[0].method, seen[0].query], ["POST", "b=c"]);
-    assert(seen[0].from.startsWith("127.0.0.1:"), seen[0].from);
-    const client = newClient();
-    assertEquals(await client.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
-    client.close();
-  });
+  await using door = nodeWithDoor();
+  const { node, seen } = door;
+  const body = "x".repeat(200_000);
+  const answer = await fetch(`http://${node.address}/a?b=c`, { method: "POST", body });
+  const { path, body: returned } = await answer.json();
+  assertEquals([path, returned.length], ["/a", body.length]);
+  assertEquals([seen[0].method, seen[0].query], ["POST", "b=c"]);
+  assert(seen[0].from.startsWith("127.0.0.1:"), seen[0].from);
+  using client = newClient();
+  assertEquals(await client.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
 });
 
 Deno.test("a request that does not arrive is refused, and its connection counted out", async () => {
-  await withDoor(async (node, seen) => {
-    const slow = await RawSocket.connect(node.address);
-    await slow.write(utf8("GET / HT"));
-    assertStringIncludes(displayText(await slow.bytesUntilClosed()), "408 Request Timeout");
-    await until(() => node.counters.connections === 0, "it is gone");
-    assertEquals(seen, []);
-  }, 300);
+  await using door = nodeWithDoor(300);
+  const { node, seen } = door;
+  const slow = await RawSocket.connect(node.address);
+  await slow.write(utf8("GET / HT"));
+  assertStringIncludes(displayText(await slow.bytesUntilClosed()), "408 Request Timeout");
+  await until(() => node.counters.connections === 0, "it is gone");
+  assertEquals(seen, []);
 });
 
 Deno.test("TLS is refused without a word", async () => {
-  await withDoor(async (node) => {
-    const socket = await RawSocket.connect(node.address);
-    await socket.write(Uint8Array.of(0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0));
-    assertEquals(await socket.bytesUntilClosed(), new Uint8Array(0));
-  });
+  await using door = nodeWithDoor();
+  const socket = await RawSocket.connect(door.node.address);
+  await socket.write(Uint8Array.of(0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0));
+  assertEquals(await socket.bytesUntilClosed(), new Uint8Array(0));
 });

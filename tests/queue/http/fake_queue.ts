@@ -42,7 +42,7 @@ import { Access, CLUSTER, type Right } from "../../../lib/queue/access/access.ts
 import { serveDelegated } from "../../../lib/queue/access/delegation.ts";
 import { serve } from "../../../lib/queue/protocol/calls.ts";
 import { type Entry, EntryKind } from "../../../lib/consensus/raft/types.ts";
-import { type Cluster, clusterOf } from "../metadata/fixture.ts";
+import { type Cluster, clusterOf, nothingHeard } from "../metadata/fixture.ts";
 
 /** There are no homes of groups. */
 const positions = new Positions(null, () => 1);
@@ -240,13 +240,7 @@ export class FakeQueue implements Queue {
     serve(rpc, metadataMethod, () => this.metadata());
     serve(rpc, clusterStatusMethod, () => {
       const { state } = cluster.machine;
-      const memory = {
-        silentMs: () => 250,
-        commitMs: () => null,
-        led: () => undefined,
-        repairing: () => new Map(),
-        leaders: () => new Map(),
-      };
+      const memory = { ...nothingHeard, silentMs: () => 250 };
       const manager = { replicaId: "r", address: "h:1", behind: 3, lastHeardMs: 20 };
       return {
         clusterId: "c1",

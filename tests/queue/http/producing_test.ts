@@ -7,7 +7,6 @@ import {
 } from "../../../lib/queue/batch/batch_header.ts";
 import type { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { MOST_REQUESTS, RequestTable } from "../../../lib/queue/partition/requests.ts";
-import { alterTopic } from "../../../lib/queue/metadata/topics.ts";
 import { sentBy } from "../partition/support.ts";
 import { Api } from "./api_fixture.ts";
 
@@ -70,7 +69,7 @@ Deno.test("messages go to partitions in turn, or to the one that is named", asyn
   assertEquals(await api.produce("t", id, "d"), "0@2");
   assertEquals(await api.produce("t", id, "e", { partition: 2 }), "2@1");
   const parameters = { topic: "t", producer_id: id, message: "f", partition: 3 };
-  assertEquals(await api.refused("POST /producer/produce", parameters), [404, "no_such_partition"]);
+  await api.refuses(404, "no_such_partition", "POST /producer/produce", parameters);
 });
 
 Deno.test("a number belongs to its topic, exists and is a producer's", async () => {
@@ -111,8 +110,7 @@ Deno.test("a topic that is another by now, or has grown, is looked at again firs
   assertEquals(await api.produce("t", id, "m"), "0@0");
   assertEquals(queue.refreshes, 1);
   queue.pictured = await picture();
-  const fields = { name: "t", partitions: 2, retentionBytes: null, retentionMs: null };
-  queue.cluster.run(alterTopic, fields);
+  api.widen("t", 2);
   // What the managers have said of the producer is believed for half a second.
   await new Promise((resolve) => setTimeout(resolve, 510));
   assertEquals(await api.produce("t", id, "n"), "1@0");
@@ -138,9 +136,7 @@ Deno.test("a repeat with its request id is the same message, in the same place",
     const request_id = `r${at}`;
     places.set(request_id, await api.produce("t", id, `m${at}`, { request_id }));
   }
-  const { cluster } = api.queue;
-  const fields = { name: "t", partitions: 7, retentionBytes: null, retentionMs: null };
-  cluster.run(alterTopic, fields);
+  api.widen("t", 7);
   for (const [request_id, place] of places) {
     assertEquals(await api.produce("t", id, "again", { request_id }), place);
   }
@@ -155,7 +151,7 @@ Deno.test("after a lost answer the client's own repeat is the same message", asy
   const id = await api.producer("t");
   const parameters = { topic: "t", producer_id: id, message: "m", request_id: "1" };
   api.queue.lostAnswers = 1;
-  assertEquals(await api.refused("POST /producer/produce", parameters), [503, "outcome_unknown"]);
+  await api.refuses(503, "outcome_unknown", "POST /producer/produce", parameters);
   assertEquals((await api.done("POST /producer/produce", parameters)).offset, 0);
   assertEquals(await api.produce("t", id, "n", { request_id: "2" }), "0@1");
 });
@@ -164,9 +160,9 @@ Deno.test("a deleted producer is gone, and its number is not given again", async
   const api = new Api();
   const id = await api.producer("t");
   await api.done(`DELETE /producer?producer_id=${id}`, {});
-  assertEquals(await api.refused("DELETE /producer", { id }), [404, "no_such_producer"]);
+  await api.refuses(404, "no_such_producer", "DELETE /producer", { id });
   const parameters = { topic: "t", producer_id: id, message: "m" };
-  assertEquals(await api.refused("POST /producer/produce", parameters), [404, "no_such_producer"]);
+  await api.refuses(404, "no_such_producer", "POST /producer/produce", parameters);
   assertEquals(await api.producer("t"), id + 1);
 });
 
@@ -177,5 +173,5 @@ Deno.test("a topic's producers go with it, and do not return with a namesake", a
   assertEquals(api.queue.cluster.machine.state.producers.size, 0);
   await api.topic("t");
   const parameters = { topic: "t", producer_id: id, message: "m" };
-  assertEquals(await api.refused("POST /producer/produce", parameters), [404, "no_such_producer"]);
+  await api.refuses(404, "no_such_producer", "POST /producer/produce", parameters);
 });

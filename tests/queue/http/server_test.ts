@@ -8,6 +8,7 @@ import { limits } from "../../../lib/base/limits.ts";
 import { type HttpRequest, success } from "../../../lib/queue/http/message.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { listening } from "./listening.ts";
+import { RawSocket } from "../../consensus/net/helpers.ts";
 
 /** Echoes what arrived. */
 const echo = ({ method, path, query, headers, body }: HttpRequest) =>
@@ -24,26 +25,13 @@ const echoes = (request: HttpRequest) => Promise.resolve(echo(request));
 
 /** Sends bytes and gives all that returns until the other side closes. */
 async function exchange(port: number, ...parts: (string | Uint8Array)[]): Promise<string> {
-  const connection = await Deno.connect({ port });
-  try {
-    const sending = (async () => {
-      for (const part of parts) {
-        const bytes = typeof part === "string" ? utf8(part) : part;
-        for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
-      }
-    })().catch(() => {});
-    let text = "";
-    const buffer = new Uint8Array(64 * 1024);
-    for (;;) {
-      const count = await connection.read(buffer).catch(() => null);
-      if (count === null) break;
-      text += displayText(buffer.subarray(0, count));
-    }
-    await sending;
-    return text;
-  } finally {
-    connection.close();
-  }
+  const socket = await RawSocket.connect(`127.0.0.1:${port}`);
+  const sending = (async () => {
+    for (const part of parts) await socket.write(typeof part === "string" ? utf8(part) : part);
+  })();
+  const answer = await socket.bytesUntilClosed();
+  await sending;
+  return displayText(answer);
 }
 
 function head(line: string, ...headers: string[]): string {
@@ -53,6 +41,19 @@ function head(line: string, ...headers: string[]): string {
 // deno-lint-ignore no-explicit-any
 function bodyOf(answer: string): any {
   return JSON.parse(answer.slice(answer.indexOf("\r\n\r\n") + 4));
+}
+
+/** Echoes once `finish` is called; `started` resolves with the first request. */
+function slowEchoes() {
+  const [started, finished] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const seen: string[] = [];
+  const handle = async (request: HttpRequest) => {
+    seen.push(request.path);
+    started.resolve();
+    await finished.promise;
+    return echo(request);
+  };
+  return { handle, seen, started: started.promise, finish: finished.resolve };
 }
 
 Deno.test("the body of a GET is read, with a length and in chunks", async () => {
@@ -259,13 +260,7 @@ Deno.test("attack: a body in pieces of one byte, each of which takes hundreds of
 });
 
 Deno.test("closing answers what is under way and takes no more", async () => {
-  const { promise: started, resolve: start } = Promise.withResolvers<void>();
-  const { promise: finished, resolve: finish } = Promise.withResolvers<void>();
-  const handle = async (request: HttpRequest) => {
-    start();
-    await finished;
-    return echo(request);
-  };
+  const { handle, started, finish } = slowEchoes();
   await using http = await listening(handle);
   const answer = exchange(http.port, "GET /slow HTTP/1.1\r\nHost: x\r\n\r\n");
   await started;
@@ -281,15 +276,7 @@ Deno.test("closing answers what is under way and takes no more", async () => {
 });
 
 Deno.test("a server that closes carries out no request that it does not answer", async () => {
-  const { promise: started, resolve: start } = Promise.withResolvers<void>();
-  const { promise: finished, resolve: finish } = Promise.withResolvers<void>();
-  const seen: string[] = [];
-  const handle = async (request: HttpRequest) => {
-    seen.push(request.path);
-    start();
-    await finished;
-    return echo(request);
-  };
+  const { handle, seen, started, finish } = slowEchoes();
   await using http = await listening(handle);
   const requests = ["/1", "/2", "/3"].map((path) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`);
   const answer = exchange(http.port, requests.join(""));

@@ -99,12 +99,18 @@ class Administrator {
   async ask<Name extends Exclude<ApiName, "ApiVersions">>(
     name: Name,
     request: Partial<KafkaRequest<Name>>,
-    version = 0,
   ): Promise<KafkaResponse<Name>> {
     const handler = this.handlers[name] as (request: unknown, context: unknown) => unknown;
     const { managers } = this;
     const peer = { managers, allows: (_: string, topic: string) => topic !== "secret" };
-    return await handler(request, { peer, version }) as KafkaResponse<Name>;
+    return await handler(request, { peer, version: 0 }) as KafkaResponse<Name>;
+  }
+
+  /** Settings of a topic; `wordy`: with synonyms and documentation. */
+  async describe(resourceName: string, configurationKeys: string[] | null, wordy = false) {
+    const resources = [{ resourceType: 2, resourceName, configurationKeys }];
+    const request = { resources, includeSynonyms: wordy, includeDocumentation: wordy };
+    return (await this.ask("DescribeConfigs", request)).results[0].configs;
   }
 
   /** Creates topic `name`; returns the code. */
@@ -186,12 +192,7 @@ Deno.test("the settings that programs give are kept and shown", async () => {
   assertEquals(await admin.create("a", { configs }), kafkaError.none);
   const { settings } = admin.cluster.machine.state.topics.get("a")!;
   assertEquals(settings, { retentionBytes: 0, retentionMs: 0 }, "nothing of it is deleted");
-  const describe = async () => {
-    const resource = { resourceType: 2, resourceName: "a", configurationKeys: null };
-    const wanted = { includeSynonyms: true, includeDocumentation: true };
-    const request = { resources: [resource], ...wanted };
-    return (await admin.ask("DescribeConfigs", request)).results[0].configs;
-  };
+  const describe = () => admin.describe("a", null, true);
   const valuesOf = (found: Awaited<ReturnType<typeof describe>>) =>
     Object.fromEntries(
       found.filter(({ configSource }) => configSource === 1)
@@ -217,10 +218,7 @@ Deno.test("limits are shown as they were set, whatever they mean here", async ()
     const configs = [{ name: "retention.ms", value }];
     assertEquals(await admin.create(name, { configs }), kafkaError.none);
     assertEquals(admin.cluster.machine.state.topics.get(name)?.settings.retentionMs, limit);
-    const resource = { resourceType: 2, resourceName: name, configurationKeys: ["retention.ms"] };
-    const wanted = { includeSynonyms: false, includeDocumentation: false };
-    const { results } = await admin.ask("DescribeConfigs", { resources: [resource], ...wanted });
-    assertEquals(results[0].configs.map(({ value }) => value), [value]);
+    assertEquals((await admin.describe(name, ["retention.ms"])).map(({ value }) => value), [value]);
   }
 });
 
@@ -271,12 +269,8 @@ Deno.test("settings are described and altered, as a whole or one by one", async 
   const admin = new Administrator();
   await admin.create("a");
   const resource = { resourceType: 2, resourceName: "a" };
-  const described = async (configurationKeys: string[] | null) => {
-    const resources = [{ ...resource, configurationKeys }];
-    const request = { resources, includeSynonyms: false, includeDocumentation: false };
-    const { results: [{ configs }] } = await admin.ask("DescribeConfigs", request);
-    return Object.fromEntries(configs.map(({ name, value }) => [name, value]));
-  };
+  const described = async (keys: string[] | null) =>
+    Object.fromEntries((await admin.describe("a", keys)).map(({ name, value }) => [name, value]));
   const limits = ["retention.bytes", "retention.ms"];
   const setting = (name: string, value: string | null, configOperation = 0) => {
     return { name, value, configOperation };

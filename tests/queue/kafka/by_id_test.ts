@@ -4,21 +4,22 @@ import { assertEquals, assertNotEquals } from "@std/assert";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { batchOf, batchOfBytes } from "../partition/support.ts";
 import type { RawKafkaClient } from "./client.ts";
-import { KafkaWorld } from "./world.ts";
+import { KafkaWorld, withClient } from "./world.ts";
 
 const UNKNOWN = "f".repeat(32);
 
-/** A topic `t` with one partition, led by the only broker, and its id. */
-async function withTopic(
-  test: (client: RawKafkaClient, topicId: string, world: KafkaWorld) => Promise<void>,
-): Promise<void> {
-  await using world = await KafkaWorld.start(1);
-  const replicas = world.brokers.ids("b1");
-  world.brokers.managers.want("p/7/0", { topic: "t", replicas, founders: replicas });
-  await world.brokers.led("b1", "p/7/0");
-  using client = await world.client("b1");
-  const { topics } = await client.ask("Metadata", 13, { topics: [{ name: "t" }] });
-  await test(client, topics[0].topicId, world);
+/** Declares a test with a topic `t` of one partition, led by the only broker, and its id. */
+function test(
+  name: string,
+  run: (client: RawKafkaClient, topicId: string, world: KafkaWorld) => Promise<void>,
+): void {
+  withClient.test(name, async (client, world) => {
+    const replicas = world.brokers.ids("b1");
+    world.brokers.managers.want("p/7/0", { topic: "t", replicas, founders: replicas });
+    await world.brokers.led("b1", "p/7/0");
+    const { topics } = await client.ask("Metadata", 13, { topics: [{ name: "t" }] });
+    await run(client, topics[0].topicId, world);
+  });
 }
 
 async function produce(client: RawKafkaClient, topicIds: string[], batches: Uint8Array[]) {
@@ -31,35 +32,35 @@ async function produce(client: RawKafkaClient, topicIds: string[], batches: Uint
   ]);
 }
 
-Deno.test("messages are written and read by the id of their topic", async () => {
-  await withTopic(async (client, topicId) => {
-    const { notLeaderOrFollower } = kafkaError;
-    assertEquals(await produce(client, [topicId, UNKNOWN], [batchOf(2)]), [
-      [topicId, 0],
-      [UNKNOWN, notLeaderOrFollower],
-    ]);
-    const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 }];
-    const { responses } = await client.ask("Fetch", 18, {
-      ...{ maxWaitMs: 0, minBytes: 1, maxBytes: 1_000, isolationLevel: 0 },
-      topics: [{ topicId, partitions }, { topicId: UNKNOWN, partitions }],
-    });
-    const found = responses.map(({ topicId, partitions: [one] }) => {
-      return [topicId, one.errorCode, one.highWatermark];
-    });
-    assertEquals(found, [[topicId, 0, 2], [UNKNOWN, notLeaderOrFollower, -1]]);
+test("messages are written and read by the id of their topic", async (client, topicId) => {
+  const { notLeaderOrFollower } = kafkaError;
+  assertEquals(await produce(client, [topicId, UNKNOWN], [batchOf(2)]), [
+    [topicId, 0],
+    [UNKNOWN, notLeaderOrFollower],
+  ]);
+  const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 }];
+  const { responses } = await client.ask("Fetch", 18, {
+    ...{ maxWaitMs: 0, minBytes: 1, maxBytes: 1_000, isolationLevel: 0 },
+    topics: [{ topicId, partitions }, { topicId: UNKNOWN, partitions }],
   });
+  const found = responses.map(({ topicId, partitions: [one] }) => {
+    return [topicId, one.errorCode, one.highWatermark];
+  });
+  assertEquals(found, [[topicId, 0, 2], [UNKNOWN, notLeaderOrFollower, -1]]);
 });
 
-Deno.test("a request with large batches is taken in one by one in the new layout, too", async () => {
-  await withTopic(async (client, topicId) => {
+test(
+  "a request with large batches is taken in one by one in the new layout, too",
+  async (client, topicId) => {
     const batches = Array.from({ length: 5 }, () => batchOfBytes(1_000_000));
     assertEquals(await produce(client, [topicId], batches), [[topicId, 0, 1, 2, 3, 4]]);
     assertEquals(await produce(client, [topicId], [batchOf(1)]), [[topicId, 5]]);
-  });
-});
+  },
+);
 
-Deno.test("a topic that is made again has another id, and the old one finds nothing", async () => {
-  await withTopic(async (client, topicId, world) => {
+test(
+  "a topic that is made again has another id, and the old one finds nothing",
+  async (client, topicId, world) => {
     const { managers } = world.brokers;
     const replicas = world.brokers.ids("b1");
     managers.wanted.delete("p/7/0");
@@ -81,11 +82,12 @@ Deno.test("a topic that is made again has another id, and the old one finds noth
       [topicId, kafkaError.notLeaderOrFollower],
       [again.topicId, 0],
     ]);
-  });
-});
+  },
+);
 
-Deno.test("all messages are on the brokers' disks: none are on cheaper storage", async () => {
-  await withTopic(async (client, topicId) => {
+test(
+  "all messages are on the brokers' disks: none are on cheaper storage",
+  async (client, topicId) => {
     assertEquals(await produce(client, [topicId], [batchOf(10)]), [[topicId, 0]]);
     const look = async (timestamp: number) => {
       const topics = [{ name: "t", partitions: [{ partitionIndex: 0, timestamp }] }];
@@ -95,5 +97,5 @@ Deno.test("all messages are on the brokers' disks: none are on cheaper storage",
     const [earliest, local, tiered, pending] = [-2, -4, -5, -6];
     assertEquals([await look(earliest), await look(local)], [0, 0]);
     assertEquals([await look(tiered), await look(pending)], [-1, -1]);
-  });
-});
+  },
+);

@@ -140,15 +140,11 @@ Deno.test("a Kafka client's transaction with partitions and offsets of a group",
 
   const listed = (transactionalIdPattern: string | null) =>
     Promise.all(cluster.brokers.map(async ({ address }) => {
-      const ids: string[] = [];
-      {
-        using client = await RawKafkaClient.connect(address);
-        await client.logIn("root");
-        const request = { stateFilters: [], producerIdFilters: [], transactionalIdPattern };
-        const { transactionStates } = await client.ask("ListTransactions", 2, request);
-        ids.push(...transactionStates.map(({ transactionalId }) => transactionalId));
-      }
-      return ids;
+      using client = await RawKafkaClient.connect(address);
+      await client.logIn("root");
+      const request = { stateFilters: [], producerIdFilters: [], transactionalIdPattern };
+      const { transactionStates } = await client.ask("ListTransactions", 2, request);
+      return transactionStates.map(({ transactionalId }) => transactionalId);
     }));
   assertEquals((await listed(null)).flat(), [id], "one broker lists it");
   assertEquals([(await listed(`${id[0]}.*`)).flat(), (await listed("no.*")).flat()], [

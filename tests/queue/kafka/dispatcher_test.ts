@@ -4,6 +4,8 @@ import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
 import { readResponse, writeRequest } from "../../../lib/queue/kafka/frames.ts";
 import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire.ts";
 import { PEER } from "./peer.ts";
+import type { ApiName } from "../../../lib/queue/kafka/messages/mod.ts";
+import type { Asked } from "./client.ts";
 
 const header = { version: 0, correlationId: 7 };
 
@@ -14,36 +16,38 @@ const dispatcher = new Dispatcher({
   Produce: () => null,
 });
 
-function body(frame: Uint8Array | null): Uint8Array {
-  return frame!.subarray(FRAME_LENGTH_BYTES);
+/** The frame that a request is answered with, without its length; null: none. */
+async function respond<Name extends ApiName>(
+  name: Name,
+  version: number,
+  request: Asked<Name>,
+  by = dispatcher,
+): Promise<Uint8Array | null> {
+  const frame = writeRequest(name, { version, correlationId: 7, clientId: "me" }, request);
+  const answer = await by.respond(frame.subarray(FRAME_LENGTH_BYTES), PEER);
+  return answer === null ? null : answer.subarray(FRAME_LENGTH_BYTES);
+}
+
+async function ask<Name extends ApiName>(
+  name: Name,
+  version: number,
+  request: Asked<Name>,
+  by = dispatcher,
+) {
+  return readResponse(name, { ...header, version }, (await respond(name, version, request, by))!);
 }
 
 Deno.test("a request reaches its handler, and the answer has its version", async () => {
-  const request = writeRequest("DeleteTopics", { ...header, version: 3, clientId: "me" }, {
-    topicNames: ["logs"],
-    timeoutMs: 1,
-  });
-  const frame = await dispatcher.respond(body(request), PEER);
-  const response = readResponse("DeleteTopics", { ...header, version: 3 }, body(frame));
-  assertEquals(response.responses.map(({ name, errorCode }) => [name, errorCode]), [[
-    "logs me",
-    3,
-  ]]);
+  const { responses } = await ask("DeleteTopics", 3, { topicNames: ["logs"], timeoutMs: 1 });
+  assertEquals(responses.map(({ name, errorCode }) => [name, errorCode]), [["logs me", 3]]);
 });
 
 Deno.test("a handler may leave a request without a response", async () => {
-  const request = writeRequest("Produce", { ...header, clientId: null }, {
-    acks: 0,
-    timeoutMs: 1,
-    topicData: [],
-  });
-  assertEquals(await dispatcher.respond(body(request), PEER), null);
+  assertEquals(await respond("Produce", 0, { acks: 0, timeoutMs: 1, topicData: [] }), null);
 });
 
 Deno.test("ApiVersions names the versions of the apis that have a handler", async () => {
-  const request = writeRequest("ApiVersions", { ...header, version: 3, clientId: "me" }, {});
-  const frame = await dispatcher.respond(body(request), PEER);
-  assertEquals(readResponse("ApiVersions", { ...header, version: 3 }, body(frame)), {
+  assertEquals(await ask("ApiVersions", 3, {}), {
     errorCode: 0,
     apiKeys: [
       { apiKey: 0, minVersion: 0, maxVersion: 13 },
@@ -57,51 +61,39 @@ Deno.test("ApiVersions names the versions of the apis that have a handler", asyn
 Deno.test("clients are offered what the cluster's level has, not what this broker knows", async () => {
   for (const [level, maxVersion] of [[1, 2], [2, 4]]) {
     const handlers = { DescribeConfigs: () => null };
-    const request = writeRequest("ApiVersions", { ...header, clientId: "me" }, {});
-    const frame = await new Dispatcher(handlers, () => level).respond(body(request), PEER);
-    const [describeConfigs] = readResponse("ApiVersions", header, body(frame)).apiKeys
-      .filter(({ apiKey }) => apiKey === 32);
+    const { apiKeys } = await ask("ApiVersions", 0, {}, new Dispatcher(handlers, () => level));
+    const describeConfigs = apiKeys.find(({ apiKey }) => apiKey === 32);
     assertEquals(describeConfigs, { apiKey: 32, minVersion: 0, maxVersion });
   }
 });
 
 Deno.test("an unknown version of ApiVersions is answered in version 0, with the versions", async () => {
-  const request = writeRequest("ApiVersions", { ...header, version: 6, clientId: "me" }, {});
-  const frame = await dispatcher.respond(body(request), PEER);
-  const { errorCode, apiKeys } = readResponse("ApiVersions", header, body(frame));
+  const frame = await respond("ApiVersions", 6, {});
+  const { errorCode, apiKeys } = readResponse("ApiVersions", header, frame!);
   assertEquals([errorCode, apiKeys.length], [35, 3]);
 });
 
 Deno.test("any other api or version that is not spoken closes the connection", async () => {
   const cases = [["Produce", 14], ["Heartbeat", 0]] as const;
   for (const [name, version] of cases) {
-    const request = writeRequest(name, { ...header, version, clientId: null }, {
+    const request = {
       acks: 0,
       timeoutMs: 0,
       topicData: [],
       groupId: "",
       generationId: 0,
       memberId: "",
-    });
-    const error = await assertRejects(
-      () => dispatcher.respond(body(request), PEER),
-      TrilogError,
-    );
-    assertEquals(
-      error.message,
-      `Cannot answer Kafka client: version ${version} of ${name} is not spoken here`,
-    );
+    };
+    const { message } = await assertRejects(() => respond(name, version, request), TrilogError);
+    const state = `version ${version} of ${name} is not spoken here`;
+    assertEquals(message, `Cannot answer Kafka client: ${state}`);
   }
 });
 
 Deno.test("a client that takes this broker for another one is told to look again", async () => {
   const isAnother = ({ clusterId }: { clusterId: string | null }) => clusterId === "other";
   const strict = new Dispatcher({}, undefined, isAnother);
-  const errorCode = async (clusterId: string | null) => {
-    const newest = { ...header, version: 5 };
-    const request = writeRequest("ApiVersions", { ...newest, clientId: "me" }, { clusterId });
-    const frame = await strict.respond(body(request), PEER);
-    return readResponse("ApiVersions", newest, body(frame)).errorCode;
-  };
+  const errorCode = async (clusterId: string | null) =>
+    (await ask("ApiVersions", 5, { clusterId }, strict)).errorCode;
   assertEquals([await errorCode(null), await errorCode("other")], [0, 129]);
 });

@@ -1,5 +1,17 @@
 /** Attacks of Kafka clients on a broker's memory and time. */
 
+const HEADER = { version: 11, correlationId: 1, clientId: null };
+
+/** A fetch from `g` of so many partitions, each from its start. */
+function fetchOf(maxWaitMs: number, minBytes: number, maxBytes: number, numbers = [0]) {
+  const partitions = numbers.map((partition) => ({
+    partition,
+    fetchOffset: 0,
+    partitionMaxBytes: maxBytes,
+  }));
+  return { maxWaitMs, minBytes, maxBytes, isolationLevel: 0, topics: [{ topic: "g", partitions }] };
+}
+
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
@@ -12,7 +24,7 @@ import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { writeRequest } from "../../../lib/queue/kafka/frames.ts";
 import { initProducerIdHandler } from "../../../lib/queue/kafka/transactions.ts";
 import { collectGarbage, heldMemory } from "../../memory.ts";
-import { verifiersOf } from "../metadata/fixture.ts";
+import { root } from "../metadata/fixture.ts";
 import { batchOf } from "../partition/support.ts";
 import { REAL } from "../broker/cluster.ts";
 import { KafkaWorld } from "./world.ts";
@@ -69,14 +81,7 @@ Deno.test("attack: Kafka clients with unfinished requests fill the memory of a b
 
 Deno.test("attack: Kafka clients with requests behind one that waits fill the memory of a broker", async () => {
   await using world = await KafkaWorld.start(1, REAL);
-  const partition = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 };
-  const waits = writeRequest("Fetch", { version: 11, correlationId: 1, clientId: null }, {
-    maxWaitMs: 60_000,
-    minBytes: 1,
-    maxBytes: 1_000,
-    isolationLevel: 0,
-    topics: [{ topic: "g", partitions: [partition] }],
-  });
+  const waits = writeRequest("Fetch", HEADER, fetchOf(60_000, 1, 1_000));
   const large = unfinished(limits.kafkaRequestBytes);
   // Five bytes complete it.
   await flood(world, concatBytes([waits, large, new Uint8Array(5)]));
@@ -84,8 +89,7 @@ Deno.test("attack: Kafka clients with requests behind one that waits fill the me
 
 Deno.test("attack: Kafka clients that have not logged in send large requests", async () => {
   await using world = await KafkaWorld.start(1, REAL);
-  const user = { name: "root", verifiers: verifiersOf(1), createdAtMs: 1 };
-  world.brokers.managers.users = [{ ...user, grants: [{ right: "admin", topics: "*" }] }];
+  world.brokers.managers.users = [root];
   world.brokers.managers.usersVersion = 2;
   const { broker } = world.brokers.get("b1");
   await eventually("the users", () => broker.access.required);
@@ -111,20 +115,12 @@ Deno.test("attack: Kafka clients that wait for more than there is fill the memor
   await using world = await KafkaWorld.start(1, REAL);
   await fill(world, 3);
   const most = 2 ** 30;
-  const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: most }];
-  const request = (maxWaitMs: number) => ({
-    maxWaitMs,
-    minBytes: most,
-    maxBytes: most,
-    isolationLevel: 0,
-    topics: [{ topic: "g", partitions }],
-  });
+  const request = (maxWaitMs: number) => fetchOf(maxWaitMs, most, most);
   const { address } = world.brokers.get("b1").broker;
-  const header = { version: 11, correlationId: 1, clientId: null };
   const sockets: Deno.TcpConn[] = [];
   for (let at = 0; at < 250; at += 1) {
     sockets.push(await connect(address));
-    await send(sockets[at], writeRequest("Fetch", header, request(60_000)));
+    await send(sockets[at], writeRequest("Fetch", HEADER, request(60_000)));
   }
   {
     using client = await world.client("b1");
@@ -142,19 +138,8 @@ Deno.test("attack: Kafka clients that wait for more than there is fill the memor
 Deno.test("attack: Kafka clients that read no answers fill the memory of a broker", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   const { address } = world.brokers.get("b1").broker;
-  const header = { version: 11, correlationId: 1, clientId: null };
   await fill(world, 10);
-  const most = limits.peerFrameBytes;
-  const request = writeRequest("Fetch", header, {
-    maxWaitMs: 0,
-    minBytes: 1,
-    maxBytes: 2 * most,
-    isolationLevel: 0,
-    topics: [{
-      topic: "g",
-      partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 2 * most }],
-    }],
-  });
+  const request = writeRequest("Fetch", HEADER, fetchOf(0, 1, 2 * limits.peerFrameBytes));
   const sockets: Deno.TcpConn[] = [];
   const answerBytes = async () => {
     const socket = await connect(address);
@@ -229,13 +214,7 @@ Deno.test("attack: one request has hundreds of batches that are small and take l
 Deno.test("attack: one request asks for thousands of partitions that do not exist", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
-  const partitions = Array.from({ length: 10_000 }, (_, at) => ({
-    partition: at + 1,
-    fetchOffset: 0,
-    partitionMaxBytes: 1_000,
-  }));
-  const topics = [{ topic: "g", partitions }];
-  const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1_000, isolationLevel: 0, topics };
+  const request = fetchOf(0, 1, 1_000, Array.from({ length: 10_000 }, (_, at) => at + 1));
   const { responses } = await leavesTurns(() => client.ask("Fetch", 11, request));
   assert(responses[0].partitions.every(({ errorCode }) => errorCode === 6));
 });
@@ -243,15 +222,11 @@ Deno.test("attack: one request asks for thousands of partitions that do not exis
 Deno.test("attack: a partition that is fetched thousands of times in one request", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
-  const partition = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 };
-  const partitions = Array.from({ length: 5_000 }, () => partition);
-  const { responses } = await client.ask("Fetch", 11, {
-    maxWaitMs: 60_000,
-    minBytes: 1,
-    maxBytes: 1_000,
-    isolationLevel: 0,
-    topics: [{ topic: "g", partitions }],
-  });
+  const { responses } = await client.ask(
+    "Fetch",
+    11,
+    fetchOf(60_000, 1, 1_000, Array(5_000).fill(0)),
+  );
   const codes = responses[0].partitions.map(({ errorCode }) => errorCode);
   assertEquals([...new Set(codes)], [0, 42]);
 });

@@ -14,8 +14,7 @@ import { REAL } from "../broker/cluster.ts";
 import { batchOf, batchOfBytes, sentBy } from "../partition/support.ts";
 import { root } from "../metadata/fixture.ts";
 import type { Asked, RawKafkaClient } from "./client.ts";
-import { KafkaWorld } from "./world.ts";
-/** Written by kafka-python 2.0.2. */
+import { KafkaWorld, withClient } from "./world.ts";
 import recorded from "../batch/recorded.json" with { type: "json" };
 
 /** A producer id as a Kafka client gets it. */
@@ -77,9 +76,7 @@ const VERSIONS: Readonly<Record<number, readonly [from: number, to: number]>> = 
   ...{ 75: [0, 0], 90: [0, 1], 91: [0, 0], 92: [0, 0] },
 };
 
-Deno.test("a broker offers the versions that clients need, and no others", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
+withClient.test("a broker offers the versions that clients need, and no others", async (client) => {
   const { apiKeys } = await client.ask("ApiVersions", 3, {});
   const offered = apiKeys.map(({ apiKey, minVersion, maxVersion }) => {
     return [apiKey, [minVersion, maxVersion]];
@@ -87,24 +84,23 @@ Deno.test("a broker offers the versions that clients need, and no others", async
   assertEquals(Object.fromEntries(offered), VERSIONS);
 });
 
-Deno.test("batches pass through: only the offset and the leader's epoch are set", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
-  const batches = [batchOf(3), batchOf(2)];
-  assertEquals(await produce(client, batches[0]), [kafkaError.none, 0]);
-  assertEquals(await produce(client, batches[1], 1), [kafkaError.none, 3]);
-  const fetched = await fetch(client, 0);
-  assertEquals([fetched.from, fetched.highWatermark], [[0, 3], 5]);
-  const { term } = world.brokers.partition("b1")!.replica.raft;
-  fetched.batches.forEach((batch, at) => {
-    assertEquals(readBatchHeader(batch).leaderEpoch, term);
-    assertEquals(batch.subarray(16), batches[at].subarray(16));
-  });
-});
+withClient.test(
+  "batches pass through: only the offset and the leader's epoch are set",
+  async (client, world) => {
+    const batches = [batchOf(3), batchOf(2)];
+    assertEquals(await produce(client, batches[0]), [kafkaError.none, 0]);
+    assertEquals(await produce(client, batches[1], 1), [kafkaError.none, 3]);
+    const fetched = await fetch(client, 0);
+    assertEquals([fetched.from, fetched.highWatermark], [[0, 3], 5]);
+    const { term } = world.brokers.partition("b1")!.replica.raft;
+    fetched.batches.forEach((batch, at) => {
+      assertEquals(readBatchHeader(batch).leaderEpoch, term);
+      assertEquals(batch.subarray(16), batches[at].subarray(16));
+    });
+  },
+);
 
-Deno.test("a fetch returns the batch that holds its offset, and the first one whole", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
+withClient.test("a fetch returns the batch that holds its offset, and the first one whole", async (client) => {
   for (const count of [3, 2, 4]) await produce(client, batchOf(count));
   assertEquals((await fetch(client, 4)).from, [3, 5]);
   assertEquals((await fetch(client, 0, { partitionMaxBytes: 1 })).from, [0]);
@@ -134,9 +130,7 @@ Deno.test("a fetch waits until there is as much as it wants, or its time is over
   assertEquals((await waiting).from, [0, 1, 2]);
 });
 
-Deno.test("a fetch session is refused: each fetch names its partitions", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
+withClient.test("a fetch session is refused: each fetch names its partitions", async (client) => {
   const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1, isolationLevel: 0, topics: [] };
   const codeOf = async (sessionId: number, sessionEpoch: number) =>
     (await client.ask("Fetch", 7, { ...request, sessionId, sessionEpoch })).errorCode;
@@ -147,9 +141,7 @@ Deno.test("a fetch session is refused: each fetch names its partitions", async (
   assertEquals((await client.ask("Fetch", 7, request)).sessionId, 0);
 });
 
-Deno.test("retries of an idempotent producer are recognised, gaps are refused", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
+withClient.test("retries of an idempotent producer are recognised, gaps are refused", async (client) => {
   const made = await client.ask("InitProducerId", 1, {
     transactionalId: null,
     transactionTimeoutMs: 0,
@@ -170,9 +162,7 @@ Deno.test("retries of an idempotent producer are recognised, gaps are refused", 
   assertEquals(transactional.errorCode, kafkaError.invalidTransactionTimeout);
 });
 
-Deno.test("many requests of a connection are under way at once, and answered in order", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
+withClient.test("many requests of a connection are under way at once, and answered in order", async (client) => {
   const reads = [];
   for (let sequence = 0; sequence < 20; sequence += 1) {
     reads.push(await client.send("Produce", 7, produceRequest(sentBy(PRODUCER, sequence))));
@@ -206,9 +196,7 @@ Deno.test("what cannot be taken is refused with the code that clients expect", a
   assertEquals((await fetch(client, 0)).errorCode, kafkaError.notLeaderOrFollower);
 });
 
-Deno.test("a request with large batches for many partitions is taken in one by one", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
+withClient.test("a request with large batches for many partitions is taken in one by one", async (client) => {
   const large = batchOfBytes(1_000_000);
   const request = (acks: number): Asked<"Produce"> => ({
     acks,
@@ -287,42 +275,41 @@ Deno.test("the token for clients is the password of the user token", async () =>
   assertEquals(await produce(client, batchOf(1)), [kafkaError.none, 0]);
 });
 
-Deno.test("offsets are found by place, by time and by the epoch of a leader", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
-  await produce(client, batchOf(3, {}, 5_000));
-  await produce(client, batchOf(3, {}, 7_000));
-  await produce(client, batchOf(1, {}, 6_000));
-  const look = async (timestamp: number, version = 4) => {
-    const partitions = [{ partitionIndex: 0, timestamp }];
-    const { topics } = await client.ask("ListOffsets", version, {
-      topics: [{ name: "g", partitions }],
-    });
-    const [found] = topics[0].partitions;
-    return version === 0 ? found.oldStyleOffsets : [found.offset, found.timestamp];
-  };
-  assertEquals(await look(-1), [7, -1]);
-  assertEquals(await look(-2), [0, -1]);
-  assertEquals(await look(-3), [5, 7_002]);
-  assertEquals(await look(5_001), [1, 5_001]);
-  assertEquals(await look(6_500), [3, 7_000]);
-  assertEquals(await look(9_000), [-1, -1]);
-  assertEquals(await look(-1, 0), [7]);
-  const { term } = world.brokers.partition("b1")!.replica.raft;
-  const endOf = async (leaderEpoch: number) => {
-    const partitions = [{ partition: 0, leaderEpoch }];
-    const { topics } = await client.ask("OffsetForLeaderEpoch", 3, {
-      topics: [{ topic: "g", partitions }],
-    });
-    return [topics[0].partitions[0].leaderEpoch, topics[0].partitions[0].endOffset];
-  };
-  assertEquals(await endOf(term), [term, 7]);
-  assertEquals(await endOf(0), [0, 0]);
-});
+withClient.test(
+  "offsets are found by place, by time and by the epoch of a leader",
+  async (client, world) => {
+    await produce(client, batchOf(3, {}, 5_000));
+    await produce(client, batchOf(3, {}, 7_000));
+    await produce(client, batchOf(1, {}, 6_000));
+    const look = async (timestamp: number, version = 4) => {
+      const partitions = [{ partitionIndex: 0, timestamp }];
+      const { topics } = await client.ask("ListOffsets", version, {
+        topics: [{ name: "g", partitions }],
+      });
+      const [found] = topics[0].partitions;
+      return version === 0 ? found.oldStyleOffsets : [found.offset, found.timestamp];
+    };
+    assertEquals(await look(-1), [7, -1]);
+    assertEquals(await look(-2), [0, -1]);
+    assertEquals(await look(-3), [5, 7_002]);
+    assertEquals(await look(5_001), [1, 5_001]);
+    assertEquals(await look(6_500), [3, 7_000]);
+    assertEquals(await look(9_000), [-1, -1]);
+    assertEquals(await look(-1, 0), [7]);
+    const { term } = world.brokers.partition("b1")!.replica.raft;
+    const endOf = async (leaderEpoch: number) => {
+      const partitions = [{ partition: 0, leaderEpoch }];
+      const { topics } = await client.ask("OffsetForLeaderEpoch", 3, {
+        topics: [{ topic: "g", partitions }],
+      });
+      return [topics[0].partitions[0].leaderEpoch, topics[0].partitions[0].endOffset];
+    };
+    assertEquals(await endOf(term), [term, 7]);
+    assertEquals(await endOf(0), [0, 0]);
+  },
+);
 
-Deno.test("message sets of old producers are stored as record batches", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
+withClient.test("message sets of old producers are stored as record batches", async (client) => {
   for (const [at, { set, compression }] of recorded.old.entries()) {
     const records = [fromBase64(set)];
     const topicData = [{ name: "g", partitionData: [{ index: 0, records }] }];
@@ -334,9 +321,7 @@ Deno.test("message sets of old producers are stored as record batches", async ()
   }
 });
 
-Deno.test("records are deleted up to an offset, batch by batch", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
+withClient.test("records are deleted up to an offset, batch by batch", async (client, world) => {
   for (const count of [3, 2, 4]) await produce(client, batchOf(count));
   const deleteBefore = async (offset: number) => {
     const topics = [{ name: "g", partitions: [{ partitionIndex: 0, offset }] }];
@@ -430,9 +415,7 @@ Deno.test("a client that breaks the protocol loses its connection, and no one el
   assertEquals(await produce(sound, batchOf(1)), [kafkaError.none, 0]);
 });
 
-Deno.test("a batch of many messages is one entry, whatever its size", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
+withClient.test("a batch of many messages is one entry, whatever its size", async (client) => {
   const builder = new BatchBuilder();
   for (let at = 0; at < 900; at += 1) builder.add(null, new Uint8Array(1_000).fill(at), at);
   const batch = builder.finish({});

@@ -5,7 +5,7 @@ import { batchesIn, endOffsetOf } from "../../../lib/queue/batch/batch_reader.ts
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { batchOf } from "../partition/support.ts";
 import type { RawKafkaClient } from "./client.ts";
-import { KafkaWorld } from "./world.ts";
+import { withClient } from "./world.ts";
 
 const P = 2 ** 51;
 const LATEST = -1;
@@ -44,33 +44,34 @@ async function read(client: RawKafkaClient, isolationLevel: number) {
   return { to, offset, lastStableOffset, highWatermark };
 }
 
-Deno.test("a Kafka consumer sees open transactions or not, as its isolation level says", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
-  const open = new Set([P]);
-  const { participation } = world.brokers.partition("b1")!;
-  participation.coordinators = {
-    ...participation.coordinators,
-    takesPart: ({ producerId }) => Promise.resolve({ open: open.has(producerId), ended: null }),
-  };
-  world.brokers.managers.level = 2;
-  await world.brokers.until("the partition has the level", async () => {
-    const [errorCode] = await produce(client, P);
-    return errorCode === kafkaError.none;
-  });
-  assertEquals(await produce(client, P + 1), [kafkaError.invalidTransactionState, -1]);
-  assertEquals(await produce(client), [kafkaError.none, 1]);
-  const ends = { lastStableOffset: 0, highWatermark: 2 };
-  assertEquals(await read(client, 0), { to: 2, offset: 2, ...ends });
-  assertEquals(await read(client, 1), { to: 0, offset: 0, ...ends });
-  const described = await client.ask("DescribeProducers", 0, {
-    topics: [{ name: "g", partitionIndexes: [0] }],
-  });
-  const [producer] = described.topics[0].partitions[0].activeProducers;
-  assertEquals([producer.producerId, producer.currentTxnStartOffset], [P, 0]);
+withClient.test(
+  "a Kafka consumer sees open transactions or not, as its isolation level says",
+  async (client, world) => {
+    const open = new Set([P]);
+    const { participation } = world.brokers.partition("b1")!;
+    participation.coordinators = {
+      ...participation.coordinators,
+      takesPart: ({ producerId }) => Promise.resolve({ open: open.has(producerId), ended: null }),
+    };
+    world.brokers.managers.level = 2;
+    await world.brokers.until("the partition has the level", async () => {
+      const [errorCode] = await produce(client, P);
+      return errorCode === kafkaError.none;
+    });
+    assertEquals(await produce(client, P + 1), [kafkaError.invalidTransactionState, -1]);
+    assertEquals(await produce(client), [kafkaError.none, 1]);
+    const ends = { lastStableOffset: 0, highWatermark: 2 };
+    assertEquals(await read(client, 0), { to: 2, offset: 2, ...ends });
+    assertEquals(await read(client, 1), { to: 0, offset: 0, ...ends });
+    const described = await client.ask("DescribeProducers", 0, {
+      topics: [{ name: "g", partitionIndexes: [0] }],
+    });
+    const [producer] = described.topics[0].partitions[0].activeProducers;
+    assertEquals([producer.producerId, producer.currentTxnStartOffset], [P, 0]);
 
-  const decision = { term: 1, index: 1 };
-  const ended = { producerId: P, producerEpoch: 0, decision, commit: false };
-  await participation.close([ended]);
-  assertEquals((await read(client, 1)).to, 2);
-});
+    const decision = { term: 1, index: 1 };
+    const ended = { producerId: P, producerEpoch: 0, decision, commit: false };
+    await participation.close([ended]);
+    assertEquals((await read(client, 1)).to, 2);
+  },
+);

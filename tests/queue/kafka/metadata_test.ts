@@ -10,7 +10,7 @@ import { HOMES_TOPIC } from "../../../lib/queue/protocol/work.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { batchOf } from "../partition/support.ts";
 import { PEER } from "./peer.ts";
-import { KafkaWorld } from "./world.ts";
+import { KafkaWorld, withClient } from "./world.ts";
 
 Deno.test("a client that waits for a leader has the managers asked now and then", async () => {
   const clock = new VirtualClock();
@@ -72,30 +72,31 @@ Deno.test("the successor of a lost leader is waited for, but not by each client 
   assertEquals(await named(), { leaderId: 1, hasWaited: false });
 });
 
-Deno.test("a topic that is asked for is made, and named when it has a leader", async () => {
-  await using world = await KafkaWorld.start(1);
-  using client = await world.client("b1");
-  const codes = async (name: string, allowAutoTopicCreation: boolean) => {
-    const request = { topics: [{ name }], allowAutoTopicCreation };
-    const { topics } = await client.ask("Metadata", 8, request);
-    return topics.map(({ errorCode, partitions }) => [errorCode, partitions.length]);
-  };
-  assertEquals(await codes("new", false), [[kafkaError.unknownTopicOrPartition, 0]]);
-  assertEquals(await codes("new", true), [[kafkaError.none, 1]]);
-  assertEquals(world.created, ["new"]);
-  assert(world.brokers.partition("b1", "new")?.replica.isLeader, "the topic has its leader");
-  assertEquals(await codes("no/name", false), [[kafkaError.invalidTopic, 0]]);
-  world.deleted = ["gone"];
-  assertEquals(await codes("gone", true), [[kafkaError.unknownTopicOrPartition, 0]]);
-  world.deleted = [];
-  assertEquals(await codes("gone", true), [[kafkaError.none, 1]]);
-  const topics = [{ name: "no/name" }, { name: "beside" }];
-  const both = await client.ask("Metadata", 8, { topics, allowAutoTopicCreation: true });
-  assertEquals(both.topics.map(({ name, errorCode }) => [name, errorCode]), [
-    ["beside", kafkaError.none],
-    ["no/name", kafkaError.invalidTopic],
-  ]);
-});
+withClient.test(
+  "a topic that is asked for is made, and named when it has a leader",
+  async (client, world) => {
+    const codes = async (name: string, allowAutoTopicCreation: boolean) => {
+      const request = { topics: [{ name }], allowAutoTopicCreation };
+      const { topics } = await client.ask("Metadata", 8, request);
+      return topics.map(({ errorCode, partitions }) => [errorCode, partitions.length]);
+    };
+    assertEquals(await codes("new", false), [[kafkaError.unknownTopicOrPartition, 0]]);
+    assertEquals(await codes("new", true), [[kafkaError.none, 1]]);
+    assertEquals(world.created, ["new"]);
+    assert(world.brokers.partition("b1", "new")?.replica.isLeader, "the topic has its leader");
+    assertEquals(await codes("no/name", false), [[kafkaError.invalidTopic, 0]]);
+    world.deleted = ["gone"];
+    assertEquals(await codes("gone", true), [[kafkaError.unknownTopicOrPartition, 0]]);
+    world.deleted = [];
+    assertEquals(await codes("gone", true), [[kafkaError.none, 1]]);
+    const topics = [{ name: "no/name" }, { name: "beside" }];
+    const both = await client.ask("Metadata", 8, { topics, allowAutoTopicCreation: true });
+    assertEquals(both.topics.map(({ name, errorCode }) => [name, errorCode]), [
+      ["beside", kafkaError.none],
+      ["no/name", kafkaError.invalidTopic],
+    ]);
+  },
+);
 
 Deno.test("a dead broker is no replica in sync, and no client is sent to it", async () => {
   await using world = await KafkaWorld.start(2);

@@ -182,3 +182,14 @@ export class KafkaWorld {
       .sort((left, right) => left.id < right.id ? -1 : 1);
   }
 }
+
+/** Declares tests with one broker and a client of it. */
+export const withClient = {
+  test(name: string, run: (client: RawKafkaClient, world: KafkaWorld) => Promise<void>): void {
+    Deno.test(name, async () => {
+      await using world = await KafkaWorld.start(1);
+      using client = await world.client("b1");
+      await run(client, world);
+    });
+  },
+};

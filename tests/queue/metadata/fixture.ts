@@ -162,6 +162,15 @@ export function led(more: Partial<LedPartition> = {}): LedPartition {
   return { ...report, sizeBytes: 100, ...more };
 }
 
+/** What a leading manager remembers that has heard nobody. */
+export const nothingHeard = {
+  silentMs: () => null,
+  commitMs: () => null,
+  repairing: () => new Map(),
+  leaders: () => new Map(),
+  led: () => undefined,
+};
+
 /** A sound replica in a heartbeat. */
 export function hostedReplica(groupId = "p/1/0", epoch = 1) {
   return { groupId, epoch, quarantined: false, repairing: false };

@@ -11,20 +11,11 @@ import {
   partitionStatuses,
   topicsView,
 } from "../../../lib/queue/metadata/views.ts";
-import { clusterOf, said } from "./fixture.ts";
+import { clusterOf, nothingHeard, said } from "./fixture.ts";
 
 const groupId = "p/1/0";
 const voters = ["r-b1", "r-b2", "r-b3"];
 const report = said({ leader: "r-b2", term: 4, endOffset: 7 });
-
-/** What a leading manager remembers that has heard nobody. */
-const nothingHeard = {
-  silentMs: () => null,
-  commitMs: () => null,
-  repairing: () => new Map(),
-  leaders: () => new Map(),
-  led: () => undefined,
-};
 
 Deno.test("metadata for clients passes the protocol's own check", () => {
   const cluster = clusterOf(3).withTopic("logs", 2);
