@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { InvariantError } from "../../../lib/base/assert.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
@@ -9,6 +9,7 @@ import { newCounters } from "../../../lib/consensus/net/counters.ts";
 import { FrameDecoder } from "../../../lib/consensus/net/frame.ts";
 import type { Socket } from "../../../lib/consensus/net/socket.ts";
 import { encodeFrames } from "./helpers.ts";
+import { throwsWith } from "../../refusals.ts";
 
 /** A socket whose reads and writes end when the test says so. */
 class FakeSocket implements Socket {
@@ -322,8 +323,7 @@ Deno.test("what was handed out stays as it is while more arrives, and chunks gro
 Deno.test("frames above the limit are refused in both directions", async () => {
   const { connection, socket, ends } = setup();
   const large = new Uint8Array(limits.handshakeFrameBytes);
-  const error = assertThrows(() => connection.send(large), TrilogError);
-  assertEquals(error.code, "frame_too_large");
+  throwsWith("frame_too_large", () => connection.send(large));
   await socket.arrive(encodeFrames(large).subarray(0, 4));
   assertEquals(ends, ["frame_too_large"]);
 });

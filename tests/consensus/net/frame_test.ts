@@ -6,6 +6,7 @@ import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { FrameDecoder, FrameEncoder } from "../../../lib/consensus/net/frame.ts";
 import { encodeFrames } from "./helpers.ts";
+import { throwsWith } from "../../refusals.ts";
 
 function drain(decoder: FrameDecoder, chunk: Uint8Array): Uint8Array[] {
   const payloads: Uint8Array[] = [];
@@ -95,8 +96,7 @@ Deno.test("a frame that spans chunks stays as it is while later ones arrive", ()
 Deno.test("a length above the limit is refused as soon as the header is there", () => {
   const decoder = new FrameDecoder(100);
   decoder.push(new Uint8Array([0, 0, 0, 101]));
-  const error = assertThrows(() => decoder.next(), TrilogError);
-  assertEquals(error.code, "frame_too_large");
+  throwsWith("frame_too_large", () => decoder.next());
   const largest = new FrameDecoder(100);
   largest.push(new Uint8Array([255, 255, 255, 255]));
   assertThrows(() => largest.next(), TrilogError, "4294967295");

@@ -1,5 +1,5 @@
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -25,6 +25,7 @@ import {
 } from "../../../lib/consensus/net/keys.ts";
 import { LoginAttempts } from "../../../lib/consensus/net/login_attempts.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
+import { throwsWith } from "../../refusals.ts";
 
 interface PolicyChanges {
   readonly clusterId?: string | null;
@@ -394,7 +395,6 @@ Deno.test("addresses are read and written, IPv6 in brackets", () => {
     assertEquals(formatAddress(parseAddress(text)), text);
   }
   for (const text of ["", "host", ":1", "host:", "host:65536", "::1:80", "a b:1", "host:1x"]) {
-    const error = assertThrows(() => parseAddress(text), TrilogError);
-    assertEquals(error.code, "invalid_argument");
+    throwsWith("invalid_argument", () => parseAddress(text));
   }
 });

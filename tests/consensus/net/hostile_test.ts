@@ -25,6 +25,15 @@ import {
   until,
 } from "./helpers.ts";
 
+/** Declares a test that is one `beside`. */
+function test(
+  name: string,
+  attack: (node: TestNode, client: RpcClient) => Promise<void>,
+  options: NodeOptions = {},
+): void {
+  Deno.test(name, () => beside(attack, options));
+}
+
 /** Runs `attack` beside a well-behaved client, which must be served before, meanwhile and after. */
 async function beside(
   attack: (node: TestNode, client: RpcClient) => Promise<void>,
@@ -54,51 +63,45 @@ function rawFrame(payload: Uint8Array, claimed = payload.length): Uint8Array {
   return concatBytes([header, payload]);
 }
 
-Deno.test("an oversized length before the handshake is refused at its header", async () => {
-  await beside(async (node) => {
-    const claim = rawFrame(Uint8Array.of(0x90), limits.handshakeFrameBytes + 1);
-    assertEquals(await answerTo(node, claim), "frame_too_large");
-  });
+function callsOf(method: string, count: number): Packable[] {
+  return Array.from({ length: count }, (_, id) => [1, id, method, 10_000, null]);
+}
+
+test("an oversized length before the handshake is refused at its header", async (node) => {
+  const claim = rawFrame(Uint8Array.of(0x90), limits.handshakeFrameBytes + 1);
+  assertEquals(await answerTo(node, claim), "frame_too_large");
 });
 
-Deno.test("connections that speak no protocol of the port are closed without a word", async () => {
-  await beside(async (node) => {
-    const web = utf8("GET / HTTP/1.1\r\nHost: x\r\n\r\n");
-    assertEquals(await answerTo(node, web), null);
-    assertEquals(await answerTo(node, rawFrame(utf8("\u0016\u0003\u0001"))), null);
-    assertEquals(await answerTo(node, rawFrame(new Uint8Array(0))), null);
-    assertEquals(await answerTo(node, rawFrame(new Uint8Array(9), 2 ** 32 - 1)), null);
-  });
+test("connections that speak no protocol of the port are closed without a word", async (node) => {
+  const web = utf8("GET / HTTP/1.1\r\nHost: x\r\n\r\n");
+  assertEquals(await answerTo(node, web), null);
+  assertEquals(await answerTo(node, rawFrame(utf8("\u0016\u0003\u0001"))), null);
+  assertEquals(await answerTo(node, rawFrame(new Uint8Array(0))), null);
+  assertEquals(await answerTo(node, rawFrame(new Uint8Array(9), 2 ** 32 - 1)), null);
 });
 
-Deno.test("a wrong magic, version, cluster or token gets an error and is closed", async () => {
-  await beside(async (node) => {
-    const first = (changes: HelloChanges) => encodeFrames(...hello(changes));
-    assertEquals(await answerTo(node, first({ hello: { 0: "gollirt" } })), "bad_handshake");
-    assertEquals(await answerTo(node, first({ hello: { 1: 99 } })), "unsupported_version");
-    assertEquals(await answerTo(node, first({ identity: { 0: "c2" } })), "wrong_cluster");
-    assertEquals(await answerTo(node, first({ hello: { 2: 0 } })), "unauthorized");
-    assertEquals(await answerTo(node, first({ hello: { 4: "../../etc" } })), "bad_handshake");
-    assertEquals(node.counters.refused, 5);
-  });
+test("a wrong magic, version, cluster or token gets an error and is closed", async (node) => {
+  const first = (changes: HelloChanges) => encodeFrames(...hello(changes));
+  assertEquals(await answerTo(node, first({ hello: { 0: "gollirt" } })), "bad_handshake");
+  assertEquals(await answerTo(node, first({ hello: { 1: 99 } })), "unsupported_version");
+  assertEquals(await answerTo(node, first({ identity: { 0: "c2" } })), "wrong_cluster");
+  assertEquals(await answerTo(node, first({ hello: { 2: 0 } })), "unauthorized");
+  assertEquals(await answerTo(node, first({ hello: { 4: "../../etc" } })), "bad_handshake");
+  assertEquals(node.counters.refused, 5);
 });
 
-Deno.test("frames sent before the handshake is answered count only if it is right", async () => {
-  await beside(async (node) => {
-    const eager = encodeFrames(...hello({ hello: { 2: 0 } }), [1, 1, "echo", 1_000, "x"]);
-    const socket = await RawSocket.connect(node.address);
-    await socket.write(eager);
-    assertEquals((await socket.framesUntilClosed()).map(codeIn), [null, "unauthorized"]);
-  });
+test("frames sent before the handshake is answered count only if it is right", async (node) => {
+  const eager = encodeFrames(...hello({ hello: { 2: 0 } }), [1, 1, "echo", 1_000, "x"]);
+  const socket = await RawSocket.connect(node.address);
+  await socket.write(eager);
+  assertEquals((await socket.framesUntilClosed()).map(codeIn), [null, "unauthorized"]);
 });
 
-Deno.test("a client's frame above its limit is refused at its header", async () => {
-  await beside(async (node) => {
-    const claim = rawFrame(new Uint8Array(0), limits.clientFrameBytes + 1);
-    const bytes = concatBytes([encodeFrames(...hello()), claim]);
-    assertEquals(await answerTo(node, bytes), "frame_too_large");
-    assertEquals(node.counters.malformed, 1);
-  });
+test("a client's frame above its limit is refused at its header", async (node) => {
+  const claim = rawFrame(new Uint8Array(0), limits.clientFrameBytes + 1);
+  const bytes = concatBytes([encodeFrames(...hello()), claim]);
+  assertEquals(await answerTo(node, bytes), "frame_too_large");
+  assertEquals(node.counters.malformed, 1);
 });
 
 const bombs: readonly [string, Uint8Array][] = [
@@ -140,24 +143,20 @@ for (const [what, payload] of bombs) {
   });
 }
 
-Deno.test("attack: a peer's frame of empty maps takes a gigabyte", async () => {
-  await beside(async (node) => {
-    const count = limits.peerFrameValues + 1;
-    const peer = await RawSocket.asPeer(node.address, {});
-    const header = new Uint8Array([0xdd, ...new Uint8Array(4)]);
-    new DataView(header.buffer).setUint32(1, count);
-    await peer.write(rawFrame(concatBytes([header, new Uint8Array(count).fill(0x80)])));
-    assertEquals((await peer.framesUntilClosed()).map(codeIn), ["malformed"]);
-  });
+test("attack: a peer's frame of empty maps takes a gigabyte", async (node) => {
+  const count = limits.peerFrameValues + 1;
+  const peer = await RawSocket.asPeer(node.address, {});
+  const header = new Uint8Array([0xdd, ...new Uint8Array(4)]);
+  new DataView(header.buffer).setUint32(1, count);
+  await peer.write(rawFrame(concatBytes([header, new Uint8Array(count).fill(0x80)])));
+  assertEquals((await peer.framesUntilClosed()).map(codeIn), ["malformed"]);
 });
 
-Deno.test("two calls with one number at a time are malformed", async () => {
-  await beside(async (node) => {
-    node.rpc.handle("hang", () => new Promise(() => {}));
-    const call = [1, 7, "hang", 1_000, null];
-    assertEquals(await answerTo(node, encodeFrames(...hello(), call, call)), "malformed");
-    await until(() => node.rpc.running === 0, "its calls no longer count");
-  });
+test("two calls with one number at a time are malformed", async (node) => {
+  node.rpc.handle("hang", () => new Promise(() => {}));
+  const call = [1, 7, "hang", 1_000, null];
+  assertEquals(await answerTo(node, encodeFrames(...hello(), call, call)), "malformed");
+  await until(() => node.rpc.running === 0, "its calls no longer count");
 });
 
 Deno.test("thousands of random frames end in errors or answers, never in a crash", async () => {
@@ -229,18 +228,16 @@ Deno.test("a connection that never said what it speaks is closed without a word"
   assertEquals(await silent.bytesUntilClosed(), new Uint8Array(0), "because the server stops");
 });
 
-Deno.test("a flood of silent connections makes room for others", async () => {
-  await beside(async (node) => {
-    const flood = await Promise.all(
-      Array.from({ length: 60 }, () => RawSocket.connect(node.address)),
-    );
-    await until(() => node.counters.refused >= 41, "the oldest made room");
-    assert(node.counters.connections <= 20);
-    using other = newClient();
-    assertEquals(await other.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
-    for (const socket of flood) socket.close();
-  }, { maxConnections: 20 });
-});
+test("a flood of silent connections makes room for others", async (node) => {
+  const flood = await Promise.all(
+    Array.from({ length: 60 }, () => RawSocket.connect(node.address)),
+  );
+  await until(() => node.counters.refused >= 41, "the oldest made room");
+  assert(node.counters.connections <= 20);
+  using other = newClient();
+  assertEquals(await other.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
+  for (const socket of flood) socket.close();
+}, { maxConnections: 20 });
 
 Deno.test("attack: refused connections that stay open take all descriptors", async () => {
   const sockets = new CountingSockets();
@@ -276,131 +273,111 @@ Deno.test("attack: connections that are reset before they are accepted keep othe
   }, { clock: new HeldClock(50), sockets: { ...tcpSockets, listen } });
 });
 
-Deno.test("clients beyond the limit get an error, and a peer is still admitted", async () => {
-  await beside(async (node) => {
-    node.rpc.handle("hang", () => new Promise(() => {}));
-    const sockets: RawSocket[] = [];
-    for (let i = 0; i < 10; i += 1) {
-      const socket = await RawSocket.connect(node.address);
-      await socket.write(encodeFrames(...hello(), [1, 1, "hang", 10_000, null]));
-      sockets.push(socket);
-    }
-    await until(() => node.rpc.running === 10, "ten clients are busy; the idle one made room");
-    assertEquals(await answerTo(node, encodeFrames(...hello())), "overloaded");
-    const peer = await RawSocket.asPeer(node.address, {});
-    await until(() => node.mux.connections().length === 11, "the peer is connected");
-    for (const socket of [...sockets, peer]) socket.close();
-  }, { maxConnections: 20 });
-});
-
-Deno.test("idle clients make room for more peers than places are reserved for", async () => {
-  await beside(async (node) => {
-    const clients: RawSocket[] = [];
-    for (let at = 0; at < 9; at += 1) clients.push(await RawSocket.connect(node.address));
-    for (const socket of clients) await socket.write(encodeFrames(...hello()));
-    await until(() => node.mux.connections().length === 10, "all places for clients are taken");
-    const peers: RawSocket[] = [];
-    for (let at = 0; at < 14; at += 1) {
-      peers.push(await RawSocket.asPeer(node.address, { replicaId: `r${at + 2}` }));
-    }
-    for (const socket of [...clients, ...peers]) socket.close();
-  }, { maxConnections: 20 });
-});
-
-Deno.test("attack: clients with unfinished frames fill the memory of a server", async () => {
-  await beside(async (node) => {
-    const length = limits.clientFrameBytes;
-    const unfinished = rawFrame(new Uint8Array(length - 1).fill(0xc0), length);
-    const count = Math.ceil(2 * limits.clientsBufferBytes / length);
-    const sockets: RawSocket[] = [];
-    for (let at = 0; at < count; at += 1) {
-      const socket = await RawSocket.connect(node.address);
-      sockets.push(socket);
-      await socket.write(encodeFrames(...hello())).catch(() => {});
-      await socket.write(unfinished).catch(() => {});
-    }
-    const most = limits.clientsBufferBytes * 17 / 16;
-    await until(() => node.counters.connections * length <= most, "enough of them are dropped");
-    for (const socket of sockets) socket.close();
-  });
-});
-
-Deno.test("hundreds of clients that send much keep their connections", async () => {
-  await beside(async (node) => {
-    node.rpc.handle("take", () => null);
-    const call = encodeFrames([1, 1, "take", 10_000, new Uint8Array(64 * 1024)]);
-    const sockets: RawSocket[] = [];
-    for (let at = 0; at < 600; at += 1) {
-      const socket = await RawSocket.connect(node.address);
-      sockets.push(socket);
-      await socket.write(encodeFrames(...hello()));
-      for (let sent = 0; sent < 5; sent += 1) await socket.write(call);
-    }
-    const taken = () => node.counters.framesIn > 600 * 7;
-    await until(taken, "all calls have arrived");
-    assertEquals(node.counters.connections, 601);
-    for (const socket of sockets) socket.close();
-  });
-});
-
-Deno.test("a client that never reads its answers is not read from, and costs bounded memory", async () => {
-  await beside(async (node) => {
-    node.rpc.handle("large", () => new Uint8Array(1024 * 1024));
+test("clients beyond the limit get an error, and a peer is still admitted", async (node) => {
+  node.rpc.handle("hang", () => new Promise(() => {}));
+  const sockets: RawSocket[] = [];
+  for (let i = 0; i < 10; i += 1) {
     const socket = await RawSocket.connect(node.address);
+    await socket.write(encodeFrames(...hello(), [1, 1, "hang", 10_000, null]));
+    sockets.push(socket);
+  }
+  await until(() => node.rpc.running === 10, "ten clients are busy; the idle one made room");
+  assertEquals(await answerTo(node, encodeFrames(...hello())), "overloaded");
+  const peer = await RawSocket.asPeer(node.address, {});
+  await until(() => node.mux.connections().length === 11, "the peer is connected");
+  for (const socket of [...sockets, peer]) socket.close();
+}, { maxConnections: 20 });
+
+test("idle clients make room for more peers than places are reserved for", async (node) => {
+  const clients: RawSocket[] = [];
+  for (let at = 0; at < 9; at += 1) clients.push(await RawSocket.connect(node.address));
+  for (const socket of clients) await socket.write(encodeFrames(...hello()));
+  await until(() => node.mux.connections().length === 10, "all places for clients are taken");
+  const peers: RawSocket[] = [];
+  for (let at = 0; at < 14; at += 1) {
+    peers.push(await RawSocket.asPeer(node.address, { replicaId: `r${at + 2}` }));
+  }
+  for (const socket of [...clients, ...peers]) socket.close();
+}, { maxConnections: 20 });
+
+test("attack: clients with unfinished frames fill the memory of a server", async (node) => {
+  const length = limits.clientFrameBytes;
+  const unfinished = rawFrame(new Uint8Array(length - 1).fill(0xc0), length);
+  const count = Math.ceil(2 * limits.clientsBufferBytes / length);
+  const sockets: RawSocket[] = [];
+  for (let at = 0; at < count; at += 1) {
+    const socket = await RawSocket.connect(node.address);
+    sockets.push(socket);
+    await socket.write(encodeFrames(...hello())).catch(() => {});
+    await socket.write(unfinished).catch(() => {});
+  }
+  const most = limits.clientsBufferBytes * 17 / 16;
+  await until(() => node.counters.connections * length <= most, "enough of them are dropped");
+  for (const socket of sockets) socket.close();
+});
+
+test("hundreds of clients that send much keep their connections", async (node) => {
+  node.rpc.handle("take", () => null);
+  const call = encodeFrames([1, 1, "take", 10_000, new Uint8Array(64 * 1024)]);
+  const sockets: RawSocket[] = [];
+  for (let at = 0; at < 600; at += 1) {
+    const socket = await RawSocket.connect(node.address);
+    sockets.push(socket);
     await socket.write(encodeFrames(...hello()));
-    const calls = Array.from({ length: 200 }, (_, id) => [1, id, "large", 10_000, null]);
-    await socket.write(encodeFrames(...calls));
-    let before = -1;
-    await until(() => {
-      const answered = node.counters.framesOut;
-      const still = answered === before && answered > 4;
-      before = answered;
-      return still;
-    }, "it is no longer read from");
-    assert(node.counters.framesOut < 60, `${node.counters.framesOut} answers`);
-    socket.close();
-    await until(() => node.counters.connections === 1, "its connection ends");
-  });
+    for (let sent = 0; sent < 5; sent += 1) await socket.write(call);
+  }
+  const taken = () => node.counters.framesIn > 600 * 7;
+  await until(taken, "all calls have arrived");
+  assertEquals(node.counters.connections, 601);
+  for (const socket of sockets) socket.close();
 });
 
-Deno.test("attack: clients that are dropped for what they do not read leave it in the memory", async () => {
-  await beside(async (node) => {
-    // All are answered at once: no more calls are read while many answers wait.
-    const { promise: allAreRead, resolve } = Promise.withResolvers<void>();
-    let running = 0;
-    node.rpc.handle("large", async () => {
-      running += 1;
-      if (running === 64) resolve();
-      await allAreRead;
-      return new Uint8Array(1024 * 1024);
-    });
-    const socket = await RawSocket.connect(node.address);
-    const calls = Array.from({ length: 64 }, (_, id) => [1, id, "large", 10_000, null]);
-    await socket.write(encodeFrames(...hello(), ...calls));
-    await until(() => node.counters.framesOut > 30, "its queue is full");
-    await until(() => node.counters.connections === 1, "its connection ends");
-    const frames = await socket.framesUntilClosed();
-    assert(frames.length < 20, `${frames.length} frames were kept for it`);
-  });
+test("a client that never reads its answers is not read from, and costs bounded memory", async (node) => {
+  node.rpc.handle("large", () => new Uint8Array(1024 * 1024));
+  const socket = await RawSocket.connect(node.address);
+  await socket.write(encodeFrames(...hello()));
+  const calls = callsOf("large", 200);
+  await socket.write(encodeFrames(...calls));
+  let before = -1;
+  await until(() => {
+    const answered = node.counters.framesOut;
+    const still = answered === before && answered > 4;
+    before = answered;
+    return still;
+  }, "it is no longer read from");
+  assert(node.counters.framesOut < 60, `${node.counters.framesOut} answers`);
+  socket.close();
+  await until(() => node.counters.connections === 1, "its connection ends");
 });
 
-Deno.test("more calls at a time than one connection may run are refused, not queued", async () => {
-  await beside(async (node) => {
-    node.rpc.handle("hang", () => new Promise(() => {}));
-    const socket = await RawSocket.connect(node.address);
-    const calls = Array.from({ length: limits.connectionCalls + 5 }, (_, id) => [
-      1,
-      id,
-      "hang",
-      10_000,
-      null,
-    ]);
-    await socket.write(encodeFrames(...hello(), ...calls));
-    await until(() => node.counters.framesOut >= 8, "five are refused");
-    assertEquals(node.rpc.running, limits.connectionCalls);
-    socket.close();
-    await until(() => node.rpc.running === 0, "its calls are over");
+test("attack: clients that are dropped for what they do not read leave it in the memory", async (node) => {
+  // All are answered at once: no more calls are read while many answers wait.
+  const { promise: allAreRead, resolve } = Promise.withResolvers<void>();
+  let running = 0;
+  node.rpc.handle("large", async () => {
+    running += 1;
+    if (running === 64) resolve();
+    await allAreRead;
+    return new Uint8Array(1024 * 1024);
   });
+  const socket = await RawSocket.connect(node.address);
+  const calls = callsOf("large", 64);
+  await socket.write(encodeFrames(...hello(), ...calls));
+  await until(() => node.counters.framesOut > 30, "its queue is full");
+  await until(() => node.counters.connections === 1, "its connection ends");
+  const frames = await socket.framesUntilClosed();
+  assert(frames.length < 20, `${frames.length} frames were kept for it`);
+});
+
+test("more calls at a time than one connection may run are refused, not queued", async (node) => {
+  node.rpc.handle("hang", () => new Promise(() => {}));
+  const socket = await RawSocket.connect(node.address);
+  const calls = callsOf("hang", limits.connectionCalls + 5);
+  await socket.write(encodeFrames(...hello(), ...calls));
+  await until(() => node.counters.framesOut >= 8, "five are refused");
+  assertEquals(node.rpc.running, limits.connectionCalls);
+  socket.close();
+  await until(() => node.rpc.running === 0, "its calls are over");
 });
 
 Deno.test("a server that sends nonsense fails its callers and nothing else", async () => {

@@ -1,11 +1,11 @@
 /** Other protocols on the one port: a connection's first bytes decide which handler serves it. */
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { concatBytes } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { OtherConnection, OtherProtocol } from "../../../lib/consensus/net/other_protocols.ts";
 import { HeldClock, newClient, RawSocket, TestNode, until } from "./helpers.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 /** Length 4, then a Kafka request's API key. */
 const KAFKA_BYTES = Uint8Array.of(0, 0, 0, 4, 0, 18, 0, 3);
@@ -103,10 +103,10 @@ Deno.test("methods for peers refuse clients by name", async () => {
   await using node = new TestNode();
   node.rpc.handle("secret", () => "answered", "peers");
   using client = newClient();
-  const error = await assertRejects(
-    () => client.call(node.address, "secret", null, { deadlineMs: 5_000 }),
-    TrilogError,
+  const call = () => client.call(node.address, "secret", null, { deadlineMs: 5_000 });
+  await rejectsWith(
+    "unauthorized",
+    call,
     'Cannot call "secret": it is for servers of the cluster only',
   );
-  assertEquals(error.code, "unauthorized");
 });

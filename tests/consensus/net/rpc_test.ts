@@ -16,19 +16,38 @@ import {
   TestNode,
   until,
 } from "./helpers.ts";
+import type { RpcClient } from "../../../lib/consensus/net/rpc_client.ts";
 
 const SOON = { deadlineMs: 5_000 };
+
+interface Connected {
+  readonly node: TestNode;
+  readonly client: RpcClient;
+  /** A call of the client to the node. */
+  call(method: string, params?: Packable, options?: CallOptions): Promise<Packable>;
+}
+
+type CallOptions = Parameters<RpcClient["call"]>[3];
+
+/** Declares a test with a node and a client of it. */
+function test(name: string, run: (connected: Connected) => Promise<void>): void {
+  Deno.test(name, async () => {
+    await using node = new TestNode();
+    using client = newClient();
+    const call: Connected["call"] = (method, params = null, options = SOON) =>
+      client.call(node.address, method, params, options);
+    await run({ node, client, call });
+  });
+}
 
 async function codeOf(call: Promise<Packable>): Promise<string> {
   const error = await assertRejects(() => call, TrilogError);
   return `${error.code}${error.outcomeUnknown ? " (unknown)" : ""}`;
 }
 
-Deno.test("a call is answered by its method with the values it was given", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("a call is answered by its method with the values it was given", async ({ call }) => {
   const params = [1, "x", new Uint8Array([1, 2]), { a: null }, true, -5, 2 ** 40];
-  assertEquals(await client.call(node.address, "echo", params, SOON), params);
+  assertEquals(await call("echo", params), params);
 });
 
 Deno.test("a server is not asked for what its level does not have", async () => {
@@ -49,108 +68,80 @@ Deno.test("a server is not asked for what its level does not have", async () => 
   }
 });
 
-Deno.test("ten thousand calls share one connection and few writes", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("ten thousand calls share one connection and few writes", async ({ node, call }) => {
   const calls = Array.from(
     { length: 10_000 },
-    (_, i) => client.call(node.address, "echo", i, { deadlineMs: 60_000 }),
+    (_, i) => call("echo", i, { deadlineMs: 60_000 }),
   );
   assertEquals(await Promise.all(calls), Array.from({ length: 10_000 }, (_, i) => i));
   assertEquals(node.counters.connections, 1);
   assertLess(node.counters.writes, 500);
 });
 
-Deno.test("answers come in the order in which handlers finish, not in that of the calls", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("answers come in the order in which handlers finish, not in that of the calls", async ({ node, call }) => {
   const first = Promise.withResolvers<Packable>();
   node.rpc.handle("first", () => first.promise);
   const order: string[] = [];
-  const slow = client.call(node.address, "first", null, SOON).then(() => order.push("slow"));
-  await client.call(node.address, "echo", 1, SOON).then(() => order.push("quick"));
+  const slow = call("first").then(() => order.push("slow"));
+  await call("echo", 1).then(() => order.push("quick"));
   first.resolve(null);
   await slow;
   assertEquals(order, ["quick", "slow"]);
 });
 
-Deno.test("an error of a handler arrives with its code, retryable bit and leader", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("an error of a handler arrives with its code, retryable bit and leader", async ({ node, call }) => {
   node.rpc.handle("refuse", () => {
     throw new TrilogError("not_leader", "Cannot write: not the leader", { leader: "h:1" });
   });
-  const error = await assertRejects(
-    () => client.call(node.address, "refuse", null, SOON),
-    TrilogError,
-  );
+  const error = await assertRejects(() => call("refuse"), TrilogError);
   assertEquals([error.code, error.retryable, error.leader], ["not_leader", true, "h:1"]);
 });
 
-Deno.test("what a handler throws unforeseen is internal, and so is a rejected promise", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("what a handler throws unforeseen is internal, and so is a rejected promise", async ({ node, call }) => {
   node.rpc.handle("throws", () => {
     throw new RangeError("oops");
   });
   node.rpc.handle("rejects", () => Promise.reject(new RangeError("oops")));
-  assertEquals(
-    await codeOf(client.call(node.address, "throws", null, SOON)),
-    "internal (unknown)",
-  );
-  assertEquals(
-    await codeOf(client.call(node.address, "rejects", null, SOON)),
-    "internal (unknown)",
-  );
-  assertEquals(await client.call(node.address, "echo", 1, SOON), 1);
+  assertEquals(await codeOf(call("throws")), "internal (unknown)");
+  assertEquals(await codeOf(call("rejects")), "internal (unknown)");
+  assertEquals(await call("echo", 1), 1);
 });
 
-Deno.test("a method that does not exist is refused by name", async () => {
-  await using node = new TestNode();
-  using client = newClient();
-  const error = await rejectsWith(
-    "unknown_method",
-    () => client.call(node.address, "nothing", null, SOON),
-  );
+test("a method that does not exist is refused by name", async ({ call }) => {
+  const error = await rejectsWith("unknown_method", () => call("nothing"));
   assertStringIncludes(error.message, '"nothing"');
 });
 
-Deno.test("a call without an answer fails at its deadline, and its handler is aborted", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("a call without an answer fails at its deadline, and its handler is aborted", async ({ node, call }) => {
   let aborted: TrilogError | null = null;
   node.rpc.handle("hang", (_, call) =>
     new Promise(() => {
       call.signal.addEventListener("abort", () => aborted = call.signal.reason);
     }));
-  await client.call(node.address, "echo", "connected", SOON);
-  const code = await codeOf(client.call(node.address, "hang", null, { deadlineMs: 200 }));
+  await call("echo", "connected");
+  const code = await codeOf(call("hang", null, { deadlineMs: 200 }));
   assertEquals(code, "deadline_exceeded (unknown)");
   await until(() => aborted !== null, "the handler was notified");
   await until(() => node.rpc.running === 0, "the call no longer counts");
 });
 
-Deno.test("a call that its caller cancels stops on both sides", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("a call that its caller cancels stops on both sides", async ({ node, call }) => {
   let reason: TrilogError | null = null;
   node.rpc.handle("hang", (_, call) =>
     new Promise(() => {
       call.signal.addEventListener("abort", () => reason = call.signal.reason);
     }));
   const controller = new AbortController();
-  const call = client.call(node.address, "hang", null, { ...SOON, signal: controller.signal });
+  const running = call("hang", null, { ...SOON, signal: controller.signal });
   await until(() => node.rpc.running === 1, "the call runs");
   controller.abort();
-  assertEquals(await codeOf(call), "cancelled (unknown)");
+  assertEquals(await codeOf(running), "cancelled (unknown)");
   await until(() => reason !== null, "the handler was notified");
   assertEquals((reason as TrilogError | null)?.code, "cancelled");
   assertEquals(node.rpc.running, 0);
 });
 
-Deno.test("a handler that first did something else sees that its caller has gone meanwhile", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("a handler that first did something else sees that its caller has gone meanwhile", async ({ node, call }) => {
   const first = Promise.withResolvers<void>();
   const seen = Promise.withResolvers<boolean>();
   node.rpc.handle("late", async (_, call) => {
@@ -159,26 +150,21 @@ Deno.test("a handler that first did something else sees that its caller has gone
     return null;
   });
   const controller = new AbortController();
-  const call = client.call(node.address, "late", null, { ...SOON, signal: controller.signal });
+  const running = call("late", null, { ...SOON, signal: controller.signal });
   await until(() => node.rpc.running === 1, "the call runs");
   controller.abort();
-  assertEquals(await codeOf(call), "cancelled (unknown)");
+  assertEquals(await codeOf(running), "cancelled (unknown)");
   await until(() => node.rpc.running === 0, "the server has heard it");
   first.resolve();
   assertEquals(await seen.promise, true);
 });
 
-Deno.test("a handler reads the time that is left and the caller's principal", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("a handler reads the time that is left and the caller's principal", async ({ node, call }) => {
   node.rpc.handle("who", (_, call) => {
     const inTime = call.deadlineMs > 0 && call.deadlineMs <= 5_000;
     return [inTime, call.caller.name, call.caller.role, call.method];
   });
-  assertEquals(
-    await client.call(node.address, "who", null, SOON),
-    [true, "tester", "client", "who"],
-  );
+  assertEquals(await call("who"), [true, "tester", "client", "who"]);
 });
 
 Deno.test("a server that is not there makes a call unavailable, which is certain", async () => {
@@ -190,14 +176,12 @@ Deno.test("a server that is not there makes a call unavailable, which is certain
   assertEquals(await codeOf(client.call(address, "echo", 1, SOON)), "unavailable");
 });
 
-Deno.test("a call under way when its server dies has an unknown outcome", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("a call under way when its server dies has an unknown outcome", async ({ node, call }) => {
   node.rpc.handle("hang", () => new Promise(() => {}));
-  const call = client.call(node.address, "hang", null, SOON);
+  const running = call("hang");
   await until(() => node.rpc.running === 1, "the call runs");
   await Promise.all([
-    codeOf(call).then((code) => assertEquals(code, "connection_closed (unknown)")),
+    codeOf(running).then((code) => assertEquals(code, "connection_closed (unknown)")),
     node.close(),
   ]);
 });
@@ -286,35 +270,29 @@ Deno.test("attack: a secret of 5,000 bytes is an uncaught exception", async () =
   assertEquals(await codeOf(byToken.call(node.address, "echo", 1, SOON)), "unauthorized");
 });
 
-Deno.test("a request above the client's frame limit is refused before it leaves", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("a request above the client's frame limit is refused before it leaves", async ({ call }) => {
   const large = new Uint8Array(limits.clientFrameBytes);
-  assertEquals(await codeOf(client.call(node.address, "echo", large, SOON)), "frame_too_large");
+  assertEquals(await codeOf(call("echo", large)), "frame_too_large");
   const fits = new Uint8Array(limits.clientFrameBytes - 64);
-  const answer = await client.call(node.address, "echo", fits, SOON);
+  const answer = await call("echo", fits);
   assertEquals((answer as Uint8Array).length, fits.length);
 });
 
-Deno.test("an answer above the limit becomes an error, and the connection stays", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("an answer above the limit becomes an error, and the connection stays", async ({ node, call }) => {
   node.rpc.handle("huge", () => new Uint8Array(limits.peerFrameBytes));
-  assertEquals(await codeOf(client.call(node.address, "huge", 1, SOON)), "frame_too_large");
-  assertEquals(await client.call(node.address, "echo", 1, SOON), 1);
+  assertEquals(await codeOf(call("huge", 1)), "frame_too_large");
+  assertEquals(await call("echo", 1), 1);
   assertEquals(node.counters.connections, 1);
 });
 
-Deno.test("a closing server lets running calls end within its grace", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("a closing server lets running calls end within its grace", async ({ node, call }) => {
   const gate = Promise.withResolvers<Packable>();
   node.rpc.handle("gate", () => gate.promise);
-  const call = client.call(node.address, "gate", null, SOON);
+  const running = call("gate");
   await until(() => node.rpc.running === 1, "the call runs");
   const closed = node.close(5_000);
   gate.resolve("done");
-  assertEquals(await call, "done");
+  assertEquals(await running, "done");
   await closed;
 });
 
@@ -350,14 +328,12 @@ Deno.test("a connection that fell silent is given up when a call waited in vain"
   assertEquals(await third, "unavailable");
 });
 
-Deno.test("calls beyond what may be queued for a connection are refused", async () => {
-  await using node = new TestNode();
-  using client = newClient();
+test("calls beyond what may be queued for a connection are refused", async ({ call }) => {
   const large = new Uint8Array(1024 * 1024);
   const calls = Array.from(
     { length: 40 },
     () =>
-      client.call(node.address, "echo", large, { deadlineMs: 60_000 })
+      call("echo", large, { deadlineMs: 60_000 })
         .then(() => "done", (error) => error.code),
   );
   const outcomes = await Promise.all(calls);
@@ -365,28 +341,21 @@ Deno.test("calls beyond what may be queued for a connection are refused", async 
   assertEquals(outcomes.filter((outcome) => outcome === "done").length, 31);
 });
 
-Deno.test("a call that is still queued when its client closes may yet be done, and says so", async () => {
-  await using node = new TestNode();
-  using client = newClient();
-  await client.call(node.address, "echo", 1, SOON);
-  const call = codeOf(client.call(node.address, "echo", 2, SOON));
+test("a call that is still queued when its client closes may yet be done, and says so", async ({ node, client, call }) => {
+  await call("echo", 1);
+  const running = codeOf(call("echo", 2));
   client.close();
-  assertEquals(await call, "connection_closed (unknown)");
+  assertEquals(await running, "connection_closed (unknown)");
   await until(
     () => node.counters.framesIn === 5,
     "the server got hello, proof, two calls and farewell",
   );
 });
 
-Deno.test("a call to a client that was closed is not to be repeated", async () => {
-  await using node = new TestNode();
-  using client = newClient();
-  await client.call(node.address, "echo", 1, SOON);
+test("a call to a client that was closed is not to be repeated", async ({ client, call }) => {
+  await call("echo", 1);
   client.close();
-  const error = await assertRejects(
-    () => client.call(node.address, "echo", 2, SOON),
-    TrilogError,
-  );
+  const error = await assertRejects(() => call("echo", 2), TrilogError);
   assertEquals([error.code, error.retryable], ["unavailable", false]);
 });
 

@@ -15,8 +15,7 @@ function matchOf(cluster: Cluster, id: string): number {
 
 /** 3 is removed and added again, blank and unreachable; `late`: what its former life answered. */
 function addedAgain(compacted: boolean): { cluster: Cluster; late: Message[] } {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   const late: Message[] = [];
   cluster.onDeliver = (message) => {
     if (message.from === "3" && message.to === "1") late.push(message);

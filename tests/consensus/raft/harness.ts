@@ -321,6 +321,18 @@ export class Cluster {
     }
   }
 
+  static ledBy(id: ReplicaId, setup: ClusterOptions = {}): Cluster {
+    const cluster = new Cluster(setup);
+    cluster.elect(id);
+    return cluster;
+  }
+
+  /** Time passes, and only this node notices. */
+  tickAfter(delayMs: number, id: ReplicaId): void {
+    this.nowMs += delayMs;
+    this.step(id, { kind: "tick" });
+  }
+
   /** Makes a node leader by letting its timer run out first. */
   elect(id: ReplicaId): void {
     for (let tries = 0; tries < 100 && this.status(id).role !== "leader"; tries += 1) {

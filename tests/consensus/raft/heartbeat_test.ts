@@ -16,8 +16,7 @@ interface Run {
 
 /** The heartbeats that one follower gets. Whatever their number, the leader stays. */
 function countHeartbeats({ options = {}, crowdMs = 0, everyMs, isStalled }: Run): number {
-  const cluster = new Cluster({ options });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { options });
   cluster.propose("1", "first");
   cluster.advance(ELECTION_MS / 2);
   const { term } = cluster.status("1");
@@ -71,8 +70,7 @@ Deno.test("among many groups heartbeats are rarer, and in time for a follower wi
 });
 
 Deno.test("heartbeats may end without a silent member only when it is gone", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   cluster.isolate("3");
   const sinceMs = cluster.nowMs + 1;
   cluster.advance(3 * HEARTBEAT_MS);
@@ -81,8 +79,7 @@ Deno.test("heartbeats may end without a silent member only when it is gone", () 
 });
 
 Deno.test("a successor that ends before its first heartbeat is replaced without a timeout", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   cluster.onDeliver = ({ kind, to }) => {
     if (kind === "vote_response" && to === "2") cluster.crash("2");
   };

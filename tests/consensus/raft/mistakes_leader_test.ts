@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { diskOf, ELECTION_MS, targetOf } from "./disks.ts";
 import { Cluster } from "./harness.ts";
-import { ask, sent, speak } from "./requests.ts";
+import { ask, heartbeatAnswer, sent, speak } from "./requests.ts";
 
 Deno.test("no membership change before the own no-op is committed", () => {
   const fresh = new Cluster({ voters: ["1", "2"] });
@@ -22,8 +22,7 @@ Deno.test("no membership change before the own no-op is committed", () => {
 });
 
 Deno.test("no second membership change while one is under way", () => {
-  const cluster = new Cluster({ blanks: ["4"] });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { blanks: ["4"] });
   const first = cluster.change("1", targetOf(["1", "2", "4"]));
   const second = cluster.change("1", targetOf(["1", "2"]));
   cluster.take("1");
@@ -35,8 +34,7 @@ Deno.test("no second membership change while one is under way", () => {
 });
 
 Deno.test("a membership counts from its append, on leaders and followers, and falls with it", () => {
-  const cluster = new Cluster({ blanks: ["4", "5"] });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { blanks: ["4", "5"] });
   cluster.isolate("1");
   cluster.change("1", targetOf(["1", "4", "5"]));
   assertEquals(cluster.status("1").membership.voters, ["1", "4", "5"]);
@@ -61,16 +59,8 @@ Deno.test("no read is answered before the leader's no-op is committed", () => {
   const { term } = cluster.status("1");
   for (let round = 1; round <= 3; round += 1) {
     cluster.take("1");
-    cluster.receive({
-      kind: "heartbeat_response",
-      from: "2",
-      to: "1",
-      term,
-      round,
-      lastSynced: 0,
-    });
-    cluster.nowMs += 20;
-    cluster.step("1", { kind: "tick" });
+    cluster.receive(heartbeatAnswer("2", "1", term, round));
+    cluster.tickAfter(20, "1");
   }
   cluster.take("1");
   assertEquals(cluster.node("1").outcome(read), undefined);
@@ -80,10 +70,8 @@ Deno.test("no read is answered before the leader's no-op is committed", () => {
 });
 
 Deno.test("an answer to a round that was sent before the read confirms nothing", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
-  cluster.nowMs += 20;
-  cluster.step("1", { kind: "tick" });
+  const cluster = Cluster.ledBy("1");
+  cluster.tickAfter(20, "1");
   cluster.take("1");
   const read = cluster.read("1");
   cluster.deliverAll();
@@ -96,13 +84,11 @@ Deno.test("an answer to a round that was sent before the read confirms nothing",
 });
 
 Deno.test("after a pause the lease is not trusted, whatever answers were waiting", () => {
-  const cluster = new Cluster({ options: { leaseMs: 60 } });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { options: { leaseMs: 60 } });
   cluster.advance(100);
   const leader = cluster.node("1");
   assert(leader.raft.leaseValid(cluster.nowMs));
-  cluster.nowMs += 20;
-  cluster.step("1", { kind: "tick" });
+  cluster.tickAfter(20, "1");
   cluster.take("1");
   cluster.deliverAll();
   for (const id of ["2", "3"]) cluster.take(id);
@@ -118,8 +104,7 @@ Deno.test("after a pause the lease is not trusted, whatever answers were waiting
 });
 
 Deno.test("a lease is shorter by the assumed clock error, and counts from the sending", () => {
-  const cluster = new Cluster({ options: { leaseMs: 60, clockErrorRatio: 0.1 } });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { options: { leaseMs: 60, clockErrorRatio: 0.1 } });
   cluster.advance(100);
   cluster.nowMs += 20;
   const sentMs = cluster.nowMs;
@@ -130,13 +115,18 @@ Deno.test("a lease is shorter by the assumed clock error, and counts from the se
   assertEquals(cluster.status("1").leaseUntilMs, sentMs + 54);
 });
 
-Deno.test("a new leader commits nothing while the old one may still hold its lease", () => {
-  const cluster = new Cluster({ options: { leaseMs: 90 } });
-  cluster.elect("1");
+/** Leader 1 is cut off while it holds a lease, and the others know; gives the lease's end too. */
+function cutOffWithLease() {
+  const cluster = Cluster.ledBy("1", { options: { leaseMs: 90 } });
   cluster.advance(150);
   cluster.isolate("1");
   const until = cluster.status("1").leaseUntilMs!;
   for (const id of ["2", "3"]) cluster.step(id, { kind: "peer_unreachable", peer: "1" });
+  return { cluster, until };
+}
+
+Deno.test("a new leader commits nothing while the old one may still hold its lease", () => {
+  const { cluster, until } = cutOffWithLease();
   while (cluster.status("2").commit === 1 && cluster.status("3").commit === 1) {
     assertEquals(cluster.node("1").raft.leaseValid(cluster.nowMs), cluster.nowMs < until);
     cluster.advance(1, undefined, 1);
@@ -146,12 +136,7 @@ Deno.test("a new leader commits nothing while the old one may still hold its lea
 });
 
 Deno.test("a new leader does not hand over while the old one may still hold its lease", () => {
-  const cluster = new Cluster({ options: { leaseMs: 90 } });
-  cluster.elect("1");
-  cluster.advance(150);
-  cluster.isolate("1");
-  const until = cluster.status("1").leaseUntilMs!;
-  for (const id of ["2", "3"]) cluster.step(id, { kind: "peer_unreachable", peer: "1" });
+  const { cluster, until } = cutOffWithLease();
   const handOver = () => {
     const leader = ["2", "3"].find((id) => cluster.status(id).role === "leader");
     if (leader === undefined) return false;
@@ -163,8 +148,7 @@ Deno.test("a new leader does not hand over while the old one may still hold its 
 });
 
 Deno.test("a transfer gives the lease up first and for the rest of the term, so the next leader need not wait", () => {
-  const cluster = new Cluster({ options: { leaseMs: 90 } });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { options: { leaseMs: 90 } });
   cluster.advance(150);
   cluster.isolate("3");
   cluster.step("1", { kind: "transfer_leadership", to: "3" });
@@ -182,8 +166,7 @@ Deno.test("a transfer gives the lease up first and for the rest of the term, so 
 });
 
 Deno.test("a node waits for the whole lease from its start, since it may have forgotten one", () => {
-  const cluster = new Cluster({ options: { leaseMs: 60 } });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { options: { leaseMs: 60 } });
   cluster.advance(100);
   cluster.restart("2");
   cluster.step("2", { kind: "tick" });
@@ -218,8 +201,7 @@ Deno.test("a low term with a long log and a high term with a short log agree on 
 });
 
 Deno.test("a leader that sends but cannot hear does not stay leader", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   const { term } = cluster.status("1");
   cluster.cut.add("2>1").add("3>1");
   cluster.advance(1_000);
@@ -229,8 +211,7 @@ Deno.test("a leader that sends but cannot hear does not stay leader", () => {
 });
 
 Deno.test("in a bridge partition the leader stays and no term moves", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   const { term } = cluster.status("1");
   cluster.cut.add("1>3").add("3>1");
   cluster.advance(2_000);
@@ -239,8 +220,7 @@ Deno.test("in a bridge partition the leader stays and no term moves", () => {
 });
 
 Deno.test("a removed node and a stranger disturb no member", () => {
-  const cluster = new Cluster({ blanks: ["9"] });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { blanks: ["9"] });
   cluster.isolate("3");
   cluster.change("1", targetOf(["1", "2"]));
   cluster.settle();
@@ -260,16 +240,14 @@ Deno.test("a removed node and a stranger disturb no member", () => {
 Deno.test("a node without leases waits for those that its voters promised", () => {
   for (const leaseless of [["2"], ["2", "3"]]) {
     const optionsById = Object.fromEntries(leaseless.map((id) => [id, { leaseMs: 0 }]));
-    const cluster = new Cluster({ options: { leaseMs: 3 * ELECTION_MS }, optionsById });
-    cluster.elect("1");
+    const cluster = Cluster.ledBy("1", { options: { leaseMs: 3 * ELECTION_MS }, optionsById });
     cluster.advance(100);
     cluster.isolate("1");
     const committed = cluster.status("2").commit;
     cluster.step("2", { kind: "peer_unreachable", peer: "1" });
     cluster.step("3", { kind: "peer_unreachable", peer: "1" });
     for (let ms = 0; cluster.status("2").role !== "leader" && ms < 500; ms += 5) {
-      cluster.nowMs += 5;
-      cluster.step("2", { kind: "tick" });
+      cluster.tickAfter(5, "2");
       cluster.settle(["2", "3"]);
     }
     assertEquals(cluster.status("2").role, "leader");
@@ -285,16 +263,14 @@ Deno.test("a node without leases waits for those that its voters promised", () =
 Deno.test("a node that gave up leases honours from its start what it may have promised", () => {
   const former = { leaseMs: 0, formerLeaseMs: 3 * ELECTION_MS };
   const optionsById = { "2": former, "3": former };
-  const cluster = new Cluster({ options: { leaseMs: 3 * ELECTION_MS }, optionsById });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { options: { leaseMs: 3 * ELECTION_MS }, optionsById });
   cluster.advance(100);
   cluster.isolate("1");
   const committed = cluster.status("2").commit;
   for (const id of ["2", "3"]) cluster.restart(id);
   cluster.step("3", { kind: "tick" });
   for (let ms = 0; cluster.status("2").role !== "leader" && ms < 500; ms += 5) {
-    cluster.nowMs += 5;
-    cluster.step("2", { kind: "tick" });
+    cluster.tickAfter(5, "2");
     cluster.settle(["2", "3"]);
     if (cluster.node("1").raft.leaseValid(cluster.nowMs)) {
       assertEquals(cluster.status("2").commit, committed);

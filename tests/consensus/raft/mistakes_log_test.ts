@@ -72,12 +72,10 @@ Deno.test("an append is acknowledged when it is durable, a repeat of it no soone
 });
 
 Deno.test("stepping down within a term keeps the vote", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   const { term } = cluster.status("1");
   cluster.isolate("1");
-  cluster.nowMs += 2 * ELECTION_MS;
-  cluster.step("1", { kind: "tick" });
+  cluster.tickAfter(2 * ELECTION_MS, "1");
   assertEquals([cluster.status("1").role, cluster.status("1").vote], ["follower", "1"]);
   cluster.heal();
   cluster.receive(ask("3", "1", { term }));
@@ -105,19 +103,11 @@ Deno.test("a pre-vote is no vote: it is not stored, binds no voter and elects no
   cluster.take("2");
   cluster.sync("2");
   assertEquals(cluster.status("2").role, "candidate");
-  const vote = {
-    kind: "vote_response" as const,
-    from: "3",
-    to: "2",
-    term: 1,
-    requestTerm: 1,
-    granted: true,
-    remainingLeaseMs: 0,
-  };
+  const vote = granted("3", "2", { term: 1, preVote: false, requestTerm: 1 });
   cluster.receive({ ...vote, preVote: true });
   cluster.receive({ ...vote, preVote: true, requestTerm: 2 });
   assertEquals(cluster.status("2").role, "candidate");
-  cluster.receive({ ...vote, preVote: false });
+  cluster.receive(vote);
   assertEquals(cluster.status("2").role, "leader");
 });
 
@@ -137,8 +127,7 @@ Deno.test("a vote that arrives twice counts once, and one of an older campaign n
   assertEquals(cluster.status("1").role, "candidate");
   // The next campaign starts from nothing.
   cluster.receive({ ...answer("5", false, 1), granted: false } as Message);
-  cluster.nowMs += 2 * ELECTION_MS;
-  cluster.step("1", { kind: "tick" });
+  cluster.tickAfter(2 * ELECTION_MS, "1");
   cluster.receive(answer("2", true, 2));
   cluster.receive(answer("3", true, 2));
   speak(cluster, "1");
@@ -153,8 +142,7 @@ Deno.test("a candidate that nobody refuses asks again in its term, so that late 
   const answer = { kind: "vote_response", from: "2", to: "1", term: 0, granted: true } as const;
   cluster.receive({ ...answer, preVote: true, requestTerm: 1, remainingLeaseMs: 0 });
   speak(cluster, "1");
-  cluster.nowMs += 2 * ELECTION_MS;
-  cluster.step("1", { kind: "tick" });
+  cluster.tickAfter(2 * ELECTION_MS, "1");
   speak(cluster, "1");
   const asked = sent(cluster, "vote_request", "1").filter(({ preVote }) => !preVote);
   assertEquals(asked.map(({ to, term }) => [to, term]), [["2", 1], ["3", 1], ["2", 1], ["3", 1]]);
@@ -212,8 +200,7 @@ Deno.test("a follower commits up to the last matched entry, not up to the leader
 });
 
 Deno.test("a late answer of another term moves no progress", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   const { term, last } = cluster.status("1");
   cluster.propose("1", "a");
   cluster.take("1");
@@ -229,14 +216,20 @@ Deno.test("a late answer of another term moves no progress", () => {
 });
 
 Deno.test("a late rejection of the same term does not undo what is known to match", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   const { term, progress } = cluster.status("1");
   cluster.receive(
     appended("2", "1", { term, prevIndex: 1, match: null, hint: { index: 0, term: 0 } }),
   );
   assertEquals(cluster.status("1").progress, progress);
 });
+
+/** Node 2 has installed a snapshot up to index 3 of `lastTerm`, which node 1 sent in `term`. */
+function installed(term: number, lastTerm: number): Message {
+  const last = { index: 3, term: lastTerm };
+  const meta = { last, timeMs: 9, membership: membershipOf(["1", "2", "3"]) };
+  return { kind: "snapshot_installed", from: "1", to: "2", term, meta };
+}
 
 for (
   const [name, terms, lastIndex] of [
@@ -246,17 +239,7 @@ for (
 ) {
   Deno.test(`mistake 10: an installed snapshot ${name}`, () => {
     const cluster = new Cluster({ disks: { "2": diskOf(terms, { term: 3 }) } });
-    cluster.receive({
-      kind: "snapshot_installed",
-      from: "1",
-      to: "2",
-      term: 3,
-      meta: {
-        last: { index: 3, term: 2 },
-        timeMs: 9,
-        membership: membershipOf(["1", "2", "3"]),
-      },
-    });
+    cluster.receive(installed(3, 2));
     const { last, commit, firstIndex } = cluster.status("2");
     assertEquals([last.index, commit, firstIndex], [lastIndex, 3, 4]);
     speak(cluster, "2");
@@ -266,12 +249,7 @@ for (
 
 Deno.test("a snapshot that is not newer than the commit index changes nothing", () => {
   const cluster = new Cluster({ disks: { "2": diskOf([1, 1, 1, 1], { commit: 3 }) } });
-  const meta = {
-    last: { index: 3, term: 1 },
-    timeMs: 9,
-    membership: membershipOf(["1", "2", "3"]),
-  };
-  cluster.receive({ kind: "snapshot_installed", from: "1", to: "2", term: 1, meta });
+  cluster.receive(installed(1, 1));
   assertEquals(cluster.take("2")?.snapshot, null);
   assertEquals(cluster.status("2").firstIndex, 1);
   assertEquals(sent(cluster, "append_response", "2").map(({ match }) => match), [3]);
@@ -279,17 +257,9 @@ Deno.test("a snapshot that is not newer than the commit index changes nothing", 
 
 Deno.test("a candidate whose log an installed snapshot cuts gives its campaign up", () => {
   const cluster = new Cluster({ disks: { "2": diskOf([1, 1, 1, 1, 1]) } });
-  cluster.step("2", {
-    kind: "message",
-    message: { kind: "timeout_now", from: "1", to: "2", term: 1 },
-  });
+  cluster.receive({ kind: "timeout_now", from: "1", to: "2", term: 1 });
   speak(cluster, "2");
-  const meta = {
-    last: { index: 3, term: 2 },
-    timeMs: 9,
-    membership: membershipOf(["1", "2", "3"]),
-  };
-  cluster.receive({ kind: "snapshot_installed", from: "1", to: "2", term: 2, meta });
+  cluster.receive(installed(2, 2));
   // A vote for the log that ended at 5/1 must not elect the log that ends at 3/2.
   cluster.receive(granted("3", "2", { term: 2, preVote: false, requestTerm: 2 }));
   assertEquals([cluster.status("2").role, cluster.status("2").last.index], ["follower", 3]);

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { EntryKind, type ReplicaId } from "../../../lib/consensus/raft/types.ts";
 import { commandAt, diskOf, ELECTION_MS, HEARTBEAT_MS } from "./disks.ts";
 import { Cluster } from "./harness.ts";
-import { answers, askEmpty, votes } from "./requests.ts";
+import { answers, askEmpty, heartbeatAnswer, votes } from "./requests.ts";
 
 const appendOf = (to: ReplicaId, index: number, term: number, entryTerms: readonly number[]) => ({
   kind: "append_request" as const,
@@ -71,8 +71,7 @@ Deno.test("figure 2, AppendEntries 5: commitIndex becomes min(leaderCommit, inde
 });
 
 Deno.test("figure 2, all servers: if commitIndex > lastApplied, the log is applied in order, once each", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   for (const text of ["a", "b", "c"]) cluster.propose("1", text);
   cluster.advance(40);
   for (const id of ["1", "2", "3"]) {
@@ -81,16 +80,8 @@ Deno.test("figure 2, all servers: if commitIndex > lastApplied, the log is appli
 });
 
 Deno.test("figure 2, all servers: a request or response with a higher term makes a follower of that term", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
-  cluster.receive({
-    kind: "heartbeat_response",
-    from: "2",
-    to: "1",
-    term: 7,
-    round: 1,
-    lastSynced: 0,
-  });
+  const cluster = Cluster.ledBy("1");
+  cluster.receive(heartbeatAnswer("2", "1", 7, 1));
   assertEquals([cluster.status("1").role, cluster.status("1").term], ["follower", 7]);
   cluster.receive(appendOf("3", 0, 0, []));
   assertEquals([cluster.status("3").role, cluster.status("3").term], ["follower", 9]);
@@ -99,10 +90,7 @@ Deno.test("figure 2, all servers: a request or response with a higher term makes
 Deno.test("figure 2, candidates: on an AppendEntries from a new leader of its term it becomes a follower", () => {
   const cluster = new Cluster();
   cluster.step("2", { kind: "tick" });
-  cluster.step("2", {
-    kind: "message",
-    message: { kind: "timeout_now", from: "1", to: "2", term: 0 },
-  });
+  cluster.receive({ kind: "timeout_now", from: "1", to: "2", term: 0 });
   const { role, term } = cluster.status("2");
   assertEquals(role, "candidate");
   cluster.receive({ ...appendOf("2", 0, 0, []), term });
@@ -170,8 +158,7 @@ Deno.test("5.2: timeouts are chosen at random from [t, 2t), so that split votes 
 });
 
 Deno.test("5.3: a command is committed when the leader has replicated it on a majority", () => {
-  const cluster = new Cluster({ voters: ["1", "2", "3", "4", "5"] });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { voters: ["1", "2", "3", "4", "5"] });
   for (const id of ["4", "5"]) cluster.isolate(id);
   cluster.propose("1", "a");
   cluster.settle();
@@ -183,8 +170,7 @@ Deno.test("5.3: a command is committed when the leader has replicated it on a ma
 });
 
 Deno.test("5.3: if followers crash or packets are lost, the leader tries again without end", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   cluster.isolate("3");
   for (const text of ["a", "b", "c"]) cluster.propose("1", text);
   cluster.advance(500);

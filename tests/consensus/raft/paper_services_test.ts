@@ -8,8 +8,7 @@ import { Cluster } from "./harness.ts";
 import { askEmpty, votes } from "./requests.ts";
 
 Deno.test("6: in joint consensus both majorities are needed to win a term and to commit", () => {
-  const cluster = new Cluster({ blanks: ["4", "5"] });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { blanks: ["4", "5"] });
   for (const id of ["4", "5"]) cluster.isolate(id);
   cluster.change("1", targetOf(["1", "4", "5"]));
   cluster.settle();
@@ -23,8 +22,7 @@ Deno.test("6: in joint consensus both majorities are needed to win a term and to
 });
 
 Deno.test("6: new servers join as non-voting members and do not count before they are voters", () => {
-  const cluster = new Cluster({ voters: ["1"], blanks: ["2", "3"] });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { voters: ["1"], blanks: ["2", "3"] });
   cluster.change("1", targetOf(["1"], ["2", "3"]));
   cluster.settle();
   for (const id of ["2", "3"]) cluster.isolate(id);
@@ -39,8 +37,7 @@ Deno.test("6: new servers join as non-voting members and do not count before the
 });
 
 Deno.test("6: a learner never campaigns, and grants its vote when asked", () => {
-  const cluster = new Cluster({ learners: ["4"] });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { learners: ["4"] });
   cluster.isolate("4");
   cluster.advance(10 * ELECTION_MS);
   assertEquals(cluster.status("4").role, "follower");
@@ -49,8 +46,7 @@ Deno.test("6: a learner never campaigns, and grants its vote when asked", () => 
 });
 
 Deno.test("6: a leader that is not in the new configuration steps down once that is committed", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   cluster.advance(40);
   cluster.isolate("3");
   cluster.change("1", targetOf(["2", "3"]));
@@ -66,8 +62,7 @@ Deno.test("6: a leader that is not in the new configuration steps down once that
 });
 
 Deno.test("6: a change is carried on by the next leader, which leaves the joint configuration itself", () => {
-  const cluster = new Cluster({ blanks: ["4"] });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { blanks: ["4"] });
   cluster.advance(40);
   cluster.change("1", targetOf(["1", "2", "4"]));
   for (const id of ["1", "2", "3"]) {
@@ -88,8 +83,7 @@ Deno.test("6: a change is carried on by the next leader, which leaves the joint 
 
 Deno.test("6: a leader outside of an uncommitted configuration leads until that is committed", () => {
   const disk = () => diskOf([1], {}, ["1", "2"]);
-  const cluster = new Cluster({ voters: ["1", "2"], disks: { "1": disk(), "2": disk() } });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { voters: ["1", "2"], disks: { "1": disk(), "2": disk() } });
   cluster.change("1", targetOf(["2"]));
   cluster.onReady = (node, ready) => {
     // The final configuration reaches no other server.
@@ -118,16 +112,14 @@ Deno.test("6: a leader outside of an uncommitted configuration leads until that 
 });
 
 Deno.test("6: servers disregard RequestVote when they believe a current leader exists", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   const { term } = cluster.status("2");
   assertEquals(votes(cluster, askEmpty("3", "2", { last: { index: 9, term: 9 } })), false);
   assertEquals(cluster.status("2").term, term);
 });
 
 Deno.test("7: the leader sends a snapshot to a follower that needs discarded entries, and goes on behind it", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   cluster.isolate("3");
   for (let count = 0; count < 10; count += 1) cluster.propose("1", "a");
   cluster.settle();
@@ -141,8 +133,7 @@ Deno.test("7: the leader sends a snapshot to a follower that needs discarded ent
 });
 
 Deno.test("7: a snapshot carries the latest configuration at its last included index", () => {
-  const cluster = new Cluster({ blanks: ["4"] });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { blanks: ["4"] });
   cluster.isolate("4");
   cluster.change("1", targetOf(["1", "2", "3"], ["4"]));
   cluster.settle();
@@ -156,8 +147,7 @@ Deno.test("7: a snapshot carries the latest configuration at its last included i
 });
 
 Deno.test("8: a leader commits a blank no-op at the start of its term", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   const [entry] = cluster.node("1").disk.entries;
   assertEquals([entry.kind, entry.data.length, entry.term], [
     EntryKind.noop,
@@ -167,8 +157,7 @@ Deno.test("8: a leader commits a blank no-op at the start of its term", () => {
 });
 
 Deno.test("8: before a read-only request a leader checks that it was not deposed", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   cluster.isolate("1");
   const read = cluster.read("1");
   cluster.elect("2");
@@ -182,8 +171,7 @@ Deno.test("8: before a read-only request a leader checks that it was not deposed
 });
 
 Deno.test("thesis 3.10: leadership goes to a server of choice without waiting for a timer to run out", () => {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   cluster.advance(40);
   const before = cluster.nowMs;
   cluster.step("1", { kind: "transfer_leadership", to: "3" });
@@ -207,8 +195,7 @@ Deno.test("a group of one leads at once and serves alone", () => {
 });
 
 Deno.test("too many uncommitted bytes are refused, one command always fits", () => {
-  const cluster = new Cluster({ options: { maxUncommittedBytes: 100 } });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { options: { maxUncommittedBytes: 100 } });
   const big = cluster.propose("1", "x".repeat(500));
   const next = cluster.propose("1", "y");
   cluster.settle();
@@ -219,8 +206,7 @@ Deno.test("too many uncommitted bytes are refused, one command always fits", () 
 });
 
 Deno.test("a node that restarts with a log far larger than its cache applies all of it", () => {
-  const cluster = new Cluster({ options: { entryCacheBytes: 2_000 } });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { options: { entryCacheBytes: 2_000 } });
   for (let turn = 0; turn < 50; turn += 1) {
     for (let count = 0; count < 20; count += 1) cluster.propose("1", "x".repeat(50));
     cluster.advance(5);

@@ -4,8 +4,7 @@ import { Cluster } from "./harness.ts";
 
 /** 3 is removed while it is cut off, so that it never receives the final configuration. */
 function removedUnheard(): Cluster {
-  const cluster = new Cluster();
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1");
   cluster.advance(40);
   cluster.isolate("3");
   cluster.change("1", targetOf(["1", "2"]));
@@ -61,8 +60,7 @@ Deno.test("a replica that is added again follows its leader and may campaign aga
 
 Deno.test("a notice of a replica that lags behind a later membership is ignored", () => {
   // 4 was added after 2 was cut off: as far as 2 knows it is no member.
-  const cluster = new Cluster({ blanks: ["4"] });
-  cluster.elect("1");
+  const cluster = Cluster.ledBy("1", { blanks: ["4"] });
   cluster.advance(40);
   cluster.isolate("2");
   cluster.change("1", targetOf(["1", "2", "3", "4"]));
@@ -77,8 +75,7 @@ Deno.test("a notice of a replica that lags behind a later membership is ignored"
     if (message.kind === "removal_notice") notices += 1;
   };
   for (let tries = 0; tries < 20 && notices === 0; tries += 1) {
-    cluster.nowMs += 2 * ELECTION_MS;
-    cluster.step("4", { kind: "tick" });
+    cluster.tickAfter(2 * ELECTION_MS, "4");
     cluster.settle(["2", "4"]);
   }
   assert(notices > 0);

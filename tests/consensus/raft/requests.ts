@@ -63,6 +63,15 @@ export function granted(
   return { kind: "vote_response", from, to, granted: true, remainingLeaseMs: 0, ...asked };
 }
 
+export function heartbeatAnswer(
+  from: ReplicaId,
+  to: ReplicaId,
+  term: number,
+  round: number,
+): Message {
+  return { kind: "heartbeat_response", from, to, term, round, lastSynced: 0 };
+}
+
 /** Messages of a kind that wait in the network, from a node. */
 export function sent<K extends Message["kind"]>(cluster: Cluster, kind: K, from: ReplicaId) {
   return cluster.network.filter((message): message is Extract<Message, { kind: K }> =>
