@@ -11,8 +11,7 @@ const PARTITIONS = 6;
 const PATIENCE_MS = 90_000;
 
 async function started(harness: Harness) {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.createTopic("t", PARTITIONS);
+  const cluster = await QueueCluster.withTopic(harness, PARTITIONS);
   const servers = cluster.brokers.map(({ address }) => address);
   let sent = 0;
   const produce = async (count: number) => {

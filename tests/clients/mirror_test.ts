@@ -9,8 +9,7 @@ async function contents(cluster: QueueCluster, topic: string): Promise<string[]>
 }
 
 async function source(harness: Harness): Promise<QueueCluster> {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.createTopic("t", 3);
+  const cluster = await QueueCluster.withTopic(harness, 3);
   const keyed = ["--key-separator", " ", "--header", "source=web"];
   const lines = numberedLines(0, 400).map((line) => `${line.replace(" ", "")} value\n`).join("");
   await cluster.done(["produce", "t", ...keyed, "--compression", "lz4"], lines);

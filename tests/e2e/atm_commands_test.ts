@@ -2,20 +2,22 @@
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { AtmCluster, STEADY } from "./atm_cluster.ts";
-import { freePort, type Harness, processes } from "./harness.ts";
+import { assertFails, freePort, type Harness, processes } from "./harness.ts";
 
 const BAD_AMOUNTS = ["-5", "+5", "1.234", "1e3", "NaN", "99999999999999999999", "''", "5x", "0"];
 const BAD_NAMES = ["a/b", "../x", "al\u0007ice", "al\u001b[31mice", "é", "'a b'", "a".repeat(250)];
 
-/** An ATM that is a bank of its own, and the address to connect to. */
-async function single(harness: Harness): Promise<{ address: string; words: string[] }> {
-  const port = freePort();
-  const address = `127.0.0.1:${port}`;
-  const data = `${harness.temporaryDirectory()}/a1`;
-  const words = ["atm", "--id", "a1", "--listen", address, "--peers", `a1=${address}`];
-  const node = harness.start(...words, "--data", data, "--serve");
-  await node.line("stderr", /^listening on /);
-  return { address, words };
+/** An ATM that is a bank of its own: its address, and the words that start it, without its data. */
+function lone(): { address: string; words: string[] } {
+  const address = `127.0.0.1:${freePort()}`;
+  return { address, words: ["atm", "--id", "a1", "--listen", address, "--peers", `a1=${address}`] };
+}
+
+/** The same, serving. */
+async function single(harness: Harness, data = `${harness.temporaryDirectory()}/a1`) {
+  const atm = lone();
+  await harness.start(...atm.words, "--data", data, "--serve").line("stderr", /^listening on /);
+  return atm;
 }
 
 function jsonLines(text: string): Record<string, unknown>[] {
@@ -157,11 +159,8 @@ processes.test("a request id makes a repeat harmless, at any ATM and after all o
 });
 
 processes.test("an ATM with a pipe of its own runs its replica, prints the results and leaves", async (harness) => {
-  const port = freePort();
-  const address = `127.0.0.1:${port}`;
-  const data = `${harness.temporaryDirectory()}/a1`;
-  const words = ["atm", "--id", "a1", "--listen", address, "--peers", `a1=${address}`];
-  words.push("--data", data, "--json");
+  const { address, words } = lone();
+  words.push("--data", `${harness.temporaryDirectory()}/a1`, "--json");
   const first = await harness.run(words, "deposit alice 5\nbalance alice\n");
   assertEquals(first.code, 0, first.stderr);
   assertEquals(jsonLines(first.stdout).map(({ balance }) => balance), ["5.00", "5.00"]);
@@ -206,14 +205,9 @@ processes.test("a start that cannot be is refused with its reason and status", a
 
 processes.test("a data directory serves one process at a time", async (harness) => {
   const data = `${harness.temporaryDirectory()}/a1`;
-  const words = () => {
-    const address = `127.0.0.1:${freePort()}`;
-    return ["atm", "--id", "a1", "--listen", address, "--peers", `a1=${address}`, "--data", data];
-  };
-  await harness.start(...words(), "--serve").line("stderr", /^listening on /);
-  const { code, stderr } = await harness.run([...words(), "--serve"]);
-  assertEquals(code, 1);
-  assertStringIncludes(stderr, "data_directory_locked");
+  await single(harness, data);
+  const second = await harness.run([...lone().words, "--data", data, "--serve"]);
+  assertFails(second, 1, "data_directory_locked");
 });
 
 processes.test("with a token only clients that have it are served", async (harness) => {
@@ -226,9 +220,7 @@ processes.test("with a token only clients that have it are served", async (harne
     return harness.run(["atm", "--connect", address, ...flags, "--", "deposit", "alice", "1"]);
   };
   for (const flags of [[], ["--token-file", `${directory}/wrong`]]) {
-    const { code, stderr } = await run(...flags);
-    assertEquals(code, 3);
-    assertStringIncludes(stderr, "it asks for another token, user or password");
+    assertFails(await run(...flags), 3, "it asks for another token, user or password");
   }
   assertEquals((await run("--token-file", `${directory}/token`)).stdout, "alice 1.00\n");
 });
@@ -250,11 +242,9 @@ processes.test("bench atm empties its accounts, and its record is a linearizable
   const { address } = await single(harness);
   const path = `${harness.temporaryDirectory()}/history.jsonl`;
   const words = ["bench", "atm", "--connect", address, "--messages", "100", "--in-flight", "4"];
-  const { code, stderr } = await harness.run([...words, "--record", path]);
-  assertEquals(code, 0, stderr);
-  const listed = await harness.run(["atm", "--connect", address, "--json", "--", "accounts"]);
-  const [{ accounts }] = jsonLines(listed.stdout) as { accounts: { balance: string }[] }[];
+  await harness.done([...words, "--record", path]);
+  const listed = await harness.done(["atm", "--connect", address, "--json", "--", "accounts"]);
+  const [{ accounts }] = jsonLines(listed) as { accounts: { balance: string }[] }[];
   assertEquals(new Set(accounts.map(({ balance }) => balance)), new Set(["0.00"]));
-  const judged = await harness.run(["check", path, "--model", "bank"]);
-  assertEquals(judged.code, 0, judged.stdout + judged.stderr);
+  await harness.done(["check", path, "--model", "bank"]);
 });

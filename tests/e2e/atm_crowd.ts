@@ -61,7 +61,7 @@ export class Crowd {
     await eventually(`${answers} more failures`, () => felt() >= target);
   }
 
-  /** Ends the work of all, and compares the books with the balances at every ATM. */
+  /** Ends the work of all, compares the books with the balances at every ATM, and waits until all are level. */
   async settle(): Promise<void> {
     this.stopping = true;
     await Promise.all(this.workers);
@@ -76,6 +76,7 @@ export class Crowd {
       );
       assertEquals(known, expected, `the books and the balances at ${name}`);
     }
+    await this.cluster.level();
   }
 
   private async work(atm: string): Promise<void> {

@@ -15,7 +15,6 @@ processes.test("of three ATMs each one in turn is killed and returns, while mone
     await cluster.leader();
   }
   await crowd.settle();
-  await cluster.level();
 });
 
 processes.test("the leader is killed again and again, while money moves", async (harness) => {
@@ -30,7 +29,6 @@ processes.test("the leader is killed again and again, while money moves", async 
     await cluster.restart(victim);
   }
   await crowd.settle();
-  await cluster.level();
 });
 
 processes.test("five ATMs go on without any two, the leader among them, and without two others", async (harness) => {
@@ -45,7 +43,6 @@ processes.test("five ATMs go on without any two, the leader among them, and with
     await cluster.leader();
   }
   await crowd.settle();
-  await cluster.level();
 });
 
 processes.test("without a majority nothing moves and every ATM reports it in time; with one all goes on", async (harness) => {
@@ -97,7 +94,6 @@ processes.test("a stopped leader is replaced; when it goes on it follows, and is
   cluster.process(stopped).signal("SIGCONT");
   await cluster.leader();
   await crowd.settle();
-  await cluster.level();
 });
 
 processes.test("a stopped follower disturbs no ATM, and catches up", async (harness) => {
@@ -111,7 +107,6 @@ processes.test("a stopped follower disturbs no ATM, and catches up", async (harn
   await Promise.all([crowd.progress(40), crowd.trouble(1)]);
   cluster.process(stopped).signal("SIGCONT");
   await crowd.settle();
-  await cluster.level();
   assertEquals((await cluster.at(leader).done("status")).term, term, "no election was held");
 });
 
@@ -125,5 +120,4 @@ processes.test("killing all ATMs at once, three times over, loses nothing acknow
   }
   await crowd.progress(10);
   await crowd.settle();
-  await cluster.level();
 });

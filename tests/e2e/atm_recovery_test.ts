@@ -33,7 +33,7 @@ processes.test("an ATM that missed a little is level again by log entries", asyn
   assertEquals(entries.length, 201);
 });
 
-processes.test("an ATM that missed more than the log keeps is level again by a snapshot", async (harness) => {
+processes.test("an ATM that missed more than the log keeps is level again by a snapshot, and votes", async (harness) => {
   const cluster = await AtmCluster.start(harness, 3, ["--segment-bytes", "16KiB"]);
   const leader = await cluster.leader();
   const [victim, other] = cluster.others(leader);
@@ -50,19 +50,9 @@ processes.test("an ATM that missed more than the log keeps is level again by a s
   assertEquals(entries.length, 1_000);
   await cluster.at(victim).done("deposit alice 1 --request-id before");
   await cluster.agreeOn({ alice: "11.00" });
-});
-
-processes.test("an ATM that was away while the log was trimmed serves as a voter, and may lead", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3, ["--segment-bytes", "16KiB"]);
-  const leader = await cluster.leader();
-  const [victim, other] = cluster.others(leader);
-  await cluster.kill(victim);
-  await cluster.deposits(other, "alice", 1_000);
-  await cluster.restart(victim);
-  await cluster.level();
   await cluster.kill(leader);
   await cluster.at(victim).eventually("deposit alice 1");
-  await cluster.agreeOn({ alice: "11.00" }, [victim, other]);
+  await cluster.agreeOn({ alice: "12.00" }, [victim, other]);
 });
 
 processes.test("a wiped ATM returns as a new identity: learner, then voter; its old self is gone", async (harness) => {
@@ -83,7 +73,6 @@ processes.test("a wiped ATM returns as a new identity: learner, then voter; its 
   assertEquals(after[other].replicaId, before[other].replicaId);
   assert(cluster.hasLogged("taken in as a learner"), "it was a learner first");
   await crowd.settle();
-  await cluster.level();
   // It counts as a voter now: the bank goes on with it and one more.
   await cluster.kill(other);
   await cluster.at(victim).eventually("deposit p1 1");

@@ -44,6 +44,12 @@ class Person {
     });
   }
 
+  /** Presses keys, and waits for what must follow. */
+  async types(keys: string, shown: string): Promise<void> {
+    await this.press(keys);
+    await this.sees(shown);
+  }
+
   async leaves(): Promise<number> {
     return await this.process.status();
   }
@@ -55,16 +61,12 @@ withTerminal.test("a terminal has a prompt, completes commands, recalls lines, a
   const history = `${harness.temporaryDirectory()}/history`;
   const person = Person.sitDown(harness, words, history);
   await person.sees("atm> ");
-  await person.press("dep\talice 5\r");
-  await person.sees("alice 5.00\r\n");
+  await person.types("dep\talice 5\r", "alice 5.00\r\n");
   await person.press("\x1b[A\r");
   await person.sees("alice 10.00\r\n");
-  await person.press("withdraw alice 11\r");
-  await person.sees("error insufficient_funds: ");
-  await person.press("withdraw alice 1\x15deposit alice 0.25\r");
-  await person.sees("alice 10.25\r\n");
-  await person.press("help\r");
-  await person.sees("move money between two accounts");
+  await person.types("withdraw alice 11\r", "error insufficient_funds: ");
+  await person.types("withdraw alice 1\x15deposit alice 0.25\r", "alice 10.25\r\n");
+  await person.types("help\r", "move money between two accounts");
   await person.press("\x04");
   // A failed command does not fail a person who saw it and went on.
   assertEquals(await person.leaves(), 0);
@@ -80,10 +82,8 @@ withTerminal.test("Ctrl-C gives up a line, and on an empty one ends a terminal w
   const cluster = await AtmCluster.start(harness, 1);
   const person = Person.sitDown(harness, ["atm", "--connect", cluster.addresses()]);
   await person.sees("atm> ");
-  await person.press("deposit alice 5\x03");
-  await person.sees("^C");
-  await person.press("accounts\r");
-  await person.sees("no accounts");
+  await person.types("deposit alice 5\x03", "^C");
+  await person.types("accounts\r", "no accounts");
   await person.press("\x03");
   assertEquals(await person.leaves(), 130);
 });
@@ -94,18 +94,13 @@ withTerminal.test("three people at ATMs of their own share a bank, and go on whe
   await Promise.all(cluster.names.map((name) => cluster.process(name).terminate()));
   const people = cluster.names.map((name) => Person.sitDown(harness, cluster.words(name)));
   for (const [at, person] of people.entries()) await person.sees(`a${at + 1}> `);
-  await people[0].press("deposit alice 5\r");
-  await people[0].sees("alice 5.00");
-  await people[2].press("withdraw alice 1.50\r");
-  await people[2].sees("alice 3.50");
-  await people[1].press("balance alice\r");
-  await people[1].sees("alice 3.50");
+  await people[0].types("deposit alice 5\r", "alice 5.00");
+  await people[2].types("withdraw alice 1.50\r", "alice 3.50");
+  await people[1].types("balance alice\r", "alice 3.50");
   await people[2].press("\x03");
   assertEquals(await people[2].leaves(), 0, `${victim} is a server: it stopped cleanly`);
-  await people[0].press("deposit alice 1\r");
-  await people[0].sees("alice 4.50");
-  await people[1].press("quit\r");
-  await people[1].sees("bye");
+  await people[0].types("deposit alice 1\r", "alice 4.50");
+  await people[1].types("quit\r", "bye");
   assertEquals(await people[1].leaves(), 0);
   assertStringIncludes(people[0].screen, "listening on ");
 });
@@ -119,8 +114,7 @@ withTerminal.test("a terminal of a lone ATM says which ATM it waits for, and so 
   );
   const reason = `waiting for a2 at ${other} (`;
   await person.sees(`not in a cluster yet: ${reason}`);
-  await person.press("deposit alice 5\r");
-  await person.sees(`this node has not joined a cluster yet, ${reason}`);
+  await person.types("deposit alice 5\r", `this node has not joined a cluster yet, ${reason}`);
   await person.press("\x04");
   await person.leaves();
 });

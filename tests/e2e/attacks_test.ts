@@ -13,14 +13,8 @@ processes.test("attacks: open files, foreign libraries, another role's directory
   const cluster = harness.startCommand("sh", "-c", script, harness.binary, ...flags);
   const { text } = await cluster.line("stdout", /^\{/, { patienceMs: 60_000 });
   const { bootstrap } = JSON.parse(text);
-  const run = async (args: string[], input = "") => {
-    const { code, stdout, stderr } = await harness.run(
-      [...args, "--bootstrap", bootstrap],
-      input,
-    );
-    assertEquals([code, code === 0 ? "" : stderr], [0, ""]);
-    return stdout;
-  };
+  const run = (args: string[], input = "") =>
+    harness.done([...args, "--bootstrap", bootstrap], input);
   await run(["topic", "create", "t"]);
 
   const forged = "key\t7\tvalue|another\n";

@@ -1,6 +1,6 @@
 /** Servers that may open few files: many partitions on them, and connections that say nothing. */
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { eventually, freePort, type Harness, type Running, skippedIf } from "./harness.ts";
 
@@ -48,21 +48,12 @@ onLinux.test("servers with few descriptors host many partitions and outlive sile
     ),
     ...brokers.map((address, at) => startBroker(`b${at + 1}`, address)),
   ];
-  const done = async (...words: string[]) => {
-    const { code, stdout, stderr } = await harness.run(
-      [...words, "--bootstrap", manager],
-      "a\n",
-    );
-    assertEquals(code, 0, `${words.join(" ")}: ${stderr}`);
-    return stdout;
-  };
+  const done = (...words: string[]) => harness.done([...words, "--bootstrap", manager], "a\n");
   // These hold their places until the server has waited long enough for their requests.
   await servers[0].line("stderr", /serving HTTP/);
   await connectSilently(harness, portOf(http));
-  await eventually("a topic is made", async () => {
-    await done("topic", "create", "t", "--partitions", String(PARTITIONS));
-    return true;
-  });
+  const create = () => done("topic", "create", "t", "--partitions", String(PARTITIONS));
+  await eventually("a topic is made", create);
   for (const address of [manager, ...brokers]) {
     await connectSilently(harness, portOf(address));
   }

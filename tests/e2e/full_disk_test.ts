@@ -50,15 +50,12 @@ processes.test("limits make room on full disks, and a server starts where nothin
   const brokers = new Map(NAMES.map((name) => [name, start(name)]));
   const run = (words: string[], input = "") =>
     harness.run([...words, "--bootstrap", manager], input);
-  const done = async (words: string[], input = "") => {
-    const { code, stdout, stderr } = await run(words, input);
-    assertEquals(code, 0, `${words.join(" ")}: ${stderr}${stdout.slice(0, 2_000)}`);
-    return stdout;
-  };
-  await eventually("a topic is made", async () => {
-    await done(["topic", "create", "limited", "--retention-bytes", LIMIT]);
-    return true;
-  });
+  const done = (words: string[], input = "") =>
+    harness.done([...words, "--bootstrap", manager], input);
+  await eventually(
+    "a topic is made",
+    () => done(["topic", "create", "limited", "--retention-bytes", LIMIT]),
+  );
   // More than a disk holds.
   await done(["produce", "limited"], messages(30_000));
 

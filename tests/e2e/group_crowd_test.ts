@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { Feed } from "./feed.ts";
 import { eventually, type Harness, processes, sleep } from "./harness.ts";
 import {
-  describeGroup,
+  allCommitted,
   disorder,
   type Member,
   memberWithFile,
@@ -24,8 +24,7 @@ interface Crowd {
 
 /** `flags`: of each member. */
 async function crowd(harness: Harness, ...flags: string[]): Promise<Crowd> {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.createTopic("t", PARTITIONS);
+  const cluster = await QueueCluster.withTopic(harness, PARTITIONS);
   const all: Member[] = [];
   const present: Member[] = [];
   const join = () => {
@@ -41,10 +40,7 @@ async function allConsumed({ cluster, feeds, all }: Crowd): Promise<number> {
   for (const feed of feeds) await feed.finish();
   const given = feeds.reduce((sum, feed) => sum + feed.given, 0);
   await eventually("every message to be printed", () => new Tally(all).distinct === given);
-  await eventually("every message to be committed", async () => {
-    const { partitions } = await describeGroup(cluster, "g");
-    return partitions.every(({ lag }) => lag === 0);
-  });
+  await allCommitted(cluster, "g");
   return given;
 }
 

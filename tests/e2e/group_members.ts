@@ -91,6 +91,13 @@ export async function describeGroup(cluster: QueueCluster, group: string): Promi
   return JSON.parse(await cluster.done(["group", "describe", group, "--json"]));
 }
 
+export async function allCommitted(cluster: QueueCluster, group: string): Promise<void> {
+  await eventually("every message to be committed", async () => {
+    const { partitions } = await describeGroup(cluster, group);
+    return partitions.every(({ lag }) => lag === 0);
+  });
+}
+
 /** Waits until the group has that many members and every partition its owner. */
 export async function settled(
   cluster: QueueCluster,

@@ -1,6 +1,13 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { eventually, sleep } from "./harness.ts";
-import { describeGroup, disorder, GroupMember, settled, Tally } from "./group_members.ts";
+import { assertFails, eventually, sleep } from "./harness.ts";
+import {
+  allCommitted,
+  describeGroup,
+  disorder,
+  GroupMember,
+  settled,
+  Tally,
+} from "./group_members.ts";
 import { numberedLines, type QueueCluster } from "./queue_cluster.ts";
 import { sharedCluster } from "./shared_cluster.ts";
 
@@ -60,16 +67,13 @@ test("a group goes on where it was, shows its lag, and is reset while no member 
   assertEquals((await consume()).length, 15);
   await cluster.done([...reset.slice(0, -1), "--by", "-2", "--partition", "1"]);
   assertEquals((await consume()).length, 2);
-  const outside = await cluster.run([...reset, "106"]);
-  assertEquals([outside.code, /offset_out_of_range/.test(outside.stderr)], [1, true]);
+  assertFails(await cluster.run([...reset, "106"]), 1, "offset_out_of_range");
 
   const member = new GroupMember(cluster, topic, group);
   view = await settled(cluster, group, 1);
   assertEquals(view.members.map(({ client }) => client), ["trilog-consume"]);
-  const refused = await cluster.run([...reset, "earliest"]);
-  assertEquals([refused.code, /group_not_empty/.test(refused.stderr)], [1, true]);
-  const kept = await cluster.run(["group", "delete", group]);
-  assertEquals([kept.code, /group_not_empty/.test(kept.stderr)], [1, true]);
+  assertFails(await cluster.run([...reset, "earliest"]), 1, "group_not_empty");
+  assertFails(await cluster.run(["group", "delete", group]), 1, "group_not_empty");
   assertStringIncludes(await cluster.done(["group", "list"]), "stable");
   await member.leave();
   await cluster.done([...reset, "earliest"]);
@@ -82,8 +86,7 @@ test("a group goes on where it was, shows its lag, and is reset while no member 
   assertEquals((await consume()).length, 315);
   await cluster.done(["group", "delete", group]);
   assertEquals((await consume()).length, 315, "a new group of the name begins at the start");
-  const none = await cluster.run(["group", "describe", "none"]);
-  assertEquals([none.code, /no_such_group/.test(none.stderr)], [1, true]);
+  assertFails(await cluster.run(["group", "describe", "none"]), 1, "no_such_group");
 });
 
 test("a member whose topic is deleted before the end says so", async ({ cluster, topic, group }) => {
@@ -94,17 +97,13 @@ test("a member whose topic is deleted before the end says so", async ({ cluster,
   member.signal("SIGSTOP");
   await cluster.done(["topic", "delete", topic]);
   member.signal("SIGCONT");
-  assertEquals(await member.status(), 1);
-  assertStringIncludes(member.text("stderr"), "(no_such_topic)");
+  await member.fails(1, "(no_such_topic)");
 });
 
 test("what a group cannot do is refused by name", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic);
-  const refused = async (code: string, status: number, ...args: string[]) => {
-    const result = await cluster.run([...args, "--json"]);
-    assertEquals(result.code, status, result.stderr);
-    assertStringIncludes(result.stderr, `"${code}"`);
-  };
+  const refused = async (code: string, status: number, ...args: string[]) =>
+    assertFails(await cluster.run([...args, "--json"]), status, `"${code}"`);
   await refused("usage", 2, "consume", topic, "--group", group, "--partition", "0");
   await refused("usage", 2, "consume", topic, "--group", group, "--from", "5");
   await refused("usage", 2, "consume", topic, "--group", "../g");
@@ -128,10 +127,7 @@ test("a member that is killed (-9) loses its partitions when its session ends", 
   const other = new GroupMember(cluster, topic, group);
   const both = await settled(cluster, group, 2);
   await eventually("everything to be printed", () => victim.count + other.count === 800);
-  await eventually("everything to be committed", async () => {
-    const { partitions } = await describeGroup(cluster, group);
-    return partitions.every(({ lag }) => lag === 0);
-  });
+  await allCommitted(cluster, group);
   await victim.process.kill();
   await produce(cluster, topic, 4, 50);
   await eventually("all partitions to be the other's", () => {

@@ -188,6 +188,11 @@ export class Running {
     return status.code;
   }
 
+  /** Demands that it ends with this status, and these words on standard error. */
+  async fails(status: number, words: string): Promise<void> {
+    assertFails({ code: await this.status(), stderr: this.text("stderr") }, status, words);
+  }
+
   private drained(): boolean {
     return this.logs.stdout.ended && this.logs.stderr.ended;
   }
@@ -259,6 +264,13 @@ export class Harness {
   /** Runs `trilog` with these words and this input to its end. */
   run(args: readonly string[], input: string = ""): Promise<Finished> {
     return this.runWith(this.binary, args, input);
+  }
+
+  /** The same for words that must succeed; gives what they printed. */
+  async done(args: readonly string[], input = ""): Promise<string> {
+    const { code, stdout, stderr } = await this.run(args, input);
+    assertEquals(code, 0, `trilog ${args.join(" ")}: ${stderr}${stdout.slice(0, 2_000)}`);
+    return stdout;
   }
 
   /** The same with any program. */

@@ -18,10 +18,22 @@ async function done(server: Server, line: string, parameters?: object): Promise<
   return answer;
 }
 
-async function refused(server: Server, line: string, parameters?: object) {
-  const { http, status, code, message } = await ask(server.http!, line, parameters);
-  assertEquals([status, typeof message], ["failure", "string"]);
-  return [http, code];
+/** Demands a failure with this HTTP status and code. */
+async function refuses(
+  http: number,
+  code: string,
+  server: Server,
+  line: string,
+  parameters?: object,
+): Promise<void> {
+  const answer = await ask(server.http!, line, parameters);
+  const { status, message } = answer;
+  assertEquals([answer.http, answer.code, status, typeof message], [
+    http,
+    code,
+    "failure",
+    "string",
+  ]);
 }
 
 test("every route answers on each of the managers, and each sees what another did", async ({ cluster }) => {
@@ -30,10 +42,7 @@ test("every route answers on each of the managers, and each sees what another di
     const others = [1, 2].map((step) => managers[(at + step) % managers.length]);
     const topic = `route${at}`;
     await done(manager, "POST /topics", { name: topic, number_of_partitions: 2 });
-    assertEquals(await refused(others[0], "POST /topics", { name: topic }), [
-      409,
-      "topic_exists",
-    ]);
+    await refuses(409, "topic_exists", others[0], "POST /topics", { name: topic });
     assert((await done(others[0], "GET /topics")).topics.includes(topic));
     const { producer_id, partition_count } = await done(manager, "POST /producer/register", {
       topic,
@@ -60,9 +69,9 @@ test("every route answers on each of the managers, and each sees what another di
     assertEquals((await done(others[1], "GET /consumer/consume", consumer)).message, null);
     await done(others[0], "DELETE /producer", { producer_id });
     await done(others[1], "DELETE /consumer", { consumer_id });
-    assertEquals(await refused(manager, "GET /size", consumer), [404, "no_such_consumer"]);
+    await refuses(404, "no_such_consumer", manager, "GET /size", consumer);
     await done(others[0], "DELETE /topics", { name: topic });
-    assertEquals(await refused(manager, "GET /size", consumer), [404, "no_such_topic"]);
+    await refuses(404, "no_such_topic", manager, "GET /size", consumer);
   }
 });
 
@@ -70,25 +79,27 @@ test("failures have a code and a status, and no client can harm a manager", asyn
   const [manager, other] = cluster.managers;
   const { producer_id } = await done(manager, "POST /producer/register", { topic });
   await done(manager, "POST /topics", { name: `${topic}-other` });
-  const produce = (more: object) =>
-    refused(other, "POST /producer/produce", { topic, producer_id, message: "m", ...more });
-  assertEquals(await produce({ topic: `${topic}-other` }), [400, "wrong_topic"]);
-  assertEquals(await produce({ topic: "none" }), [404, "no_such_topic"]);
-  assertEquals(await produce({ producer_id: 99 }), [404, "no_such_producer"]);
-  assertEquals(await produce({ partition: 1 }), [404, "no_such_partition"]);
-  assertEquals(await produce({ message: 7 }), [400, "invalid_argument"]);
-  assertEquals(await produce({ message: "x".repeat(1_100_000) }), [413, "message_too_large"]);
+  const produce = (http: number, code: string, more: object) =>
+    refuses(http, code, other, "POST /producer/produce", {
+      topic,
+      producer_id,
+      message: "m",
+      ...more,
+    });
+  await produce(400, "wrong_topic", { topic: `${topic}-other` });
+  await produce(404, "no_such_topic", { topic: "none" });
+  await produce(404, "no_such_producer", { producer_id: 99 });
+  await produce(404, "no_such_partition", { partition: 1 });
+  await produce(400, "invalid_argument", { message: 7 });
+  await produce(413, "message_too_large", { message: "x".repeat(1_100_000) });
   // Only announced: to a client that is still sending, the reset may come before the answer.
   const huge = await ask(other.http!, "POST /producer/produce", {}, {
     "content-length": "3000000",
   });
   assertEquals([huge.http, huge.code], [413, "message_too_large"]);
-  assertEquals(await refused(other, "POST /consumer/register", { topic: "none" }), [
-    404,
-    "no_such_topic",
-  ]);
-  assertEquals(await refused(other, "POST /topics", { name: "../x" }), [400, "invalid_topic"]);
-  assertEquals(await refused(other, "GET /nothing"), [404, "no_such_route"]);
+  await refuses(404, "no_such_topic", other, "POST /consumer/register", { topic: "none" });
+  await refuses(400, "invalid_topic", other, "POST /topics", { name: "../x" });
+  await refuses(404, "no_such_route", other, "GET /nothing");
   assertEquals((await ask(other.http!, "PATCH /topics")).http, 405);
   const connection = await Deno.connect({ port: Number(other.http!.split(":")[1]) });
   await connection.write(new TextEncoder().encode("\x16\x03\x01 hello\r\n\r\n"));
@@ -158,10 +169,7 @@ processes.test("a broker is emptied and removed over HTTP while messages stay", 
     const { brokers } = await done(manager, "GET /brokers");
     return brokers.find(({ id }: { id: string }) => id === "b1");
   };
-  assertEquals(await refused(other, "POST /brokers/drain", { broker: "b9" }), [
-    404,
-    "no_such_broker",
-  ]);
+  await refuses(404, "no_such_broker", other, "POST /brokers/drain", { broker: "b9" });
   await done(other, "POST /brokers/drain", { broker: "b1" });
   assertEquals((await brokerOf()).draining, true);
   await eventually("b1 to be empty", async () => {
@@ -243,24 +251,14 @@ processes.test("with a token every request needs it but a probe of health", asyn
 
 processes.test("an HTTP port that others can reach needs a token, one that is taken ends the manager", async (harness) => {
   const address = `127.0.0.1:${freePort()}`;
-  const flags = ["--listen", address, "--peers", `m1=${address}`];
+  const words = ["manager", "--id", "m1", "--listen", address, "--peers", `m1=${address}`];
   const start = (http: string) =>
-    harness.run([
-      "manager",
-      "--id",
-      "m1",
-      ...flags,
-      "--data",
-      harness.temporaryDirectory(),
-      "--http",
-      http,
-    ]);
+    harness.run([...words, "--data", harness.temporaryDirectory(), "--http", http]);
   assertFails(await start("0.0.0.0:0"), 2, "--token-file");
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const taken = await start(`127.0.0.1:${listener.addr.port}`);
   listener.close();
-  assertEquals(taken.code, 2);
-  assert(taken.stderr.includes("Cannot serve HTTP"), taken.stderr);
+  assertFails(taken, 2, "Cannot serve HTTP");
 });
 
 processes.test("a broker with --http is ready when it is registered, and one with a taken name is not", async (harness) => {

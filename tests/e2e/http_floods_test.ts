@@ -29,8 +29,7 @@ async function flood(port: number, path: string): Promise<Deno.Conn> {
 const onLinux = skippedIf(Deno.build.os !== "linux");
 
 onLinux.test("pipelined requests whose answers are not read cost little, and others are served", async (harness) => {
-  const cluster = await QueueCluster.started(harness, { http: true });
-  await cluster.createTopic("t", 100);
+  const cluster = await QueueCluster.withTopic(harness, 100, { http: true });
   const [{ http, process }] = cluster.managers;
   const port = Number(http!.split(":")[1]);
   assertEquals((await ask(http!, "GET /metrics")).http, 200);

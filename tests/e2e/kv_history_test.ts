@@ -63,11 +63,6 @@ class Crowd {
   }
 }
 
-async function judged(harness: Harness, path: string): Promise<void> {
-  const { code, stdout, stderr } = await harness.run(["check", path, "--model", "kv"]);
-  assertEquals(code, 0, stdout + stderr);
-}
-
 const LEASED = ["--reads", "lease", "--lease", "400ms", "--election-timeout", "500ms"];
 
 for (const [how, flags] of [["under a lease", LEASED], ["by read index", []]] as const) {
@@ -86,7 +81,7 @@ for (const [how, flags] of [["under a lease", LEASED], ["by read index", []]] as
     cluster.process(stopped).signal("SIGCONT");
     await crowd.progress(100);
     await crowd.stop();
-    await judged(harness, crowd.history);
+    await harness.done(["check", crowd.history, "--model", "kv"]);
   });
 }
 
@@ -96,12 +91,11 @@ processes.test("bench kv deletes its keys, and its record is a linearizable hist
   const path = join(harness.temporaryDirectory(), "history.jsonl");
   const { address } = cluster.nodes[0];
   const words = ["bench", "kv", "--connect", address, "--messages", "300", "--json"];
-  const { code, stdout, stderr } = await harness.run([...words, "--record", path]);
-  assertEquals([code, JSON.parse(stdout).setPerSecond > 0], [0, true], stderr);
+  assert(JSON.parse(await harness.done([...words, "--record", path])).setPerSecond > 0);
   assertEquals((await cluster.done(["k1"], "list")).entries, []);
   // 300 sets, 300 gets and 300 deletions, each with its answer.
   assertEquals(Deno.readTextFileSync(path).trim().split("\n").length, 1_800);
-  await judged(harness, path);
+  await harness.done(["check", path, "--model", "kv"]);
 });
 
 processes.test("the checker would find an old value", async (harness) => {

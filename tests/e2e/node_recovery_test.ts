@@ -1,6 +1,6 @@
 /** `trilog recover`: one node is all that is left of a cluster. */
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { type Answer, AtmCluster } from "./atm_cluster.ts";
 import { assertFails, eventually, processes } from "./harness.ts";
@@ -21,9 +21,8 @@ processes.test("an ATM that is all that is left goes on alone, and old ATMs neve
   const looked = await harness.run(["recover", data]);
   assertEquals(looked.code, 1);
   assertStringIncludes(looked.stdout, "would be lost");
-  const recovered = await harness.run(["recover", data, "--accept-loss"]);
-  assertEquals(recovered.code, 0, recovered.stderr);
-  assertStringIncludes(recovered.stdout, "a1 is the only member of group atm");
+  const recovered = await harness.done(["recover", data, "--accept-loss"]);
+  assertStringIncludes(recovered, "a1 is the only member of group atm");
   assertEquals((await harness.run(["verify", data])).code, 0);
   await cluster.restart("a1");
   await cluster.at("a1").eventually("deposit alice 1");
@@ -47,8 +46,7 @@ processes.test("an ATM that is all that is left goes on alone, and old ATMs neve
 });
 
 processes.test("a manager that is all that is left serves brokers and clients that have newer metadata", async (harness) => {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.createTopic("t");
+  const cluster = await QueueCluster.withTopic(harness);
   await cluster.allOk();
   const lines = asText(numberedLines(0, 100));
   await cluster.done(["produce", "t"], lines);
@@ -60,11 +58,8 @@ processes.test("a manager that is all that is left serves brokers and clients th
   await cluster.done(["produce", "forgotten"], lines);
   for (const manager of lost) await manager.process.kill();
   const directory = join(cluster.data, left.id);
-  const { code, stdout, stderr } = await harness.run([
-    ...["recover", directory, "--accept-loss", "--json"],
-  ]);
-  assertEquals(code, 0, stderr);
-  assertEquals(JSON.parse(stdout).group, "metadata");
+  const recovered = await harness.done(["recover", directory, "--accept-loss", "--json"]);
+  assertEquals(JSON.parse(recovered).group, "metadata");
   cluster.restart(left);
   cluster.turnTo([left]);
   await cluster.ready();
@@ -91,20 +86,13 @@ processes.test("a manager that is all that is left serves brokers and clients th
 });
 
 processes.test("what is no node of a cluster is refused by recover", async (harness) => {
-  const cluster = await QueueCluster.started(harness, { managers: 1 });
-  await cluster.createTopic("t");
+  const cluster = await QueueCluster.withTopic(harness, 1, { managers: 1 });
   await cluster.allOk();
   const [broker] = cluster.brokers;
   await broker.process.kill();
-  const refusals: [string, RegExp][] = [
-    [join(cluster.data, broker.id), /it is a broker's/],
-    [harness.temporaryDirectory(), /it is no data directory/],
-  ];
-  for (const [directory, reason] of refusals) {
-    const { code, stderr } = await harness.run(["recover", directory, "--accept-loss"]);
-    assertEquals(code, 1);
-    assert(reason.test(stderr), stderr);
-  }
+  const recover = (directory: string) => harness.run(["recover", directory, "--accept-loss"]);
+  assertFails(await recover(join(cluster.data, broker.id)), 1, "it is a broker's");
+  assertFails(await recover(harness.temporaryDirectory()), 1, "it is no data directory");
   cluster.restart(broker);
   await cluster.allOk();
 });

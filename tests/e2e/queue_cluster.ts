@@ -62,6 +62,17 @@ export class QueueCluster {
     return cluster;
   }
 
+  /** The same with a topic `t`. */
+  static async withTopic(
+    harness: Harness,
+    partitions = 1,
+    shape: ClusterShape = {},
+  ): Promise<QueueCluster> {
+    const cluster = await QueueCluster.started(harness, shape);
+    await cluster.createTopic("t", partitions);
+    return cluster;
+  }
+
   get servers(): readonly Server[] {
     return [...this.managers, ...this.brokers];
   }
@@ -115,10 +126,8 @@ export class QueueCluster {
   }
 
   /** Runs a client command that must succeed; gives what it printed. */
-  async done(args: readonly string[], input = ""): Promise<string> {
-    const { code, stdout, stderr } = await this.run(args, input);
-    if (code !== 0) throw new Error(`trilog ${args.join(" ")} ended with ${code}: ${stderr}`);
-    return stdout;
+  done(args: readonly string[], input = ""): Promise<string> {
+    return this.harness.done([...args, "--bootstrap", this.bootstrap, ...this.clientFlags], input);
   }
 
   /** Waits until every server that runs listens, and every broker is registered and alive. */

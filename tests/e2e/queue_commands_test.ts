@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, type Harness, processes } from "./harness.ts";
+import { assertFails, eventually, type Harness, processes } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 import { sharedCluster } from "./shared_cluster.ts";
 
@@ -156,8 +156,7 @@ test("produce says at once that a message was refused, and what it did on Ctrl-C
     return await cluster.done(["consume", topic]) === "one\ntwo\n";
   });
   producer.signal("SIGINT");
-  assertEquals(await producer.status(), 130);
-  assertStringIncludes(producer.text("stderr"), "2 messages produced");
+  await producer.fails(130, "2 messages produced");
   const refused = cluster.start("produce", topic);
   await refused.write("three\n");
   await eventually("the third message", async () => {
@@ -197,9 +196,7 @@ test("wrong requests are refused with the contract's codes", async ({ cluster, t
 
 processes.test("a topic needs three brokers", async (harness) => {
   const cluster = await QueueCluster.started(harness, { brokers: 2 });
-  const { code, stderr } = await cluster.run(["topic", "create", "t", "--json"]);
-  assertEquals(code, 1);
-  assertStringIncludes(stderr, "not_enough_brokers");
+  assertFails(await cluster.run(["topic", "create", "t", "--json"]), 1, "not_enough_brokers");
 });
 
 processes.test("a manager that waits for the others gives its clients the reason", async (harness) => {

@@ -1,13 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { assertComplete, Feed } from "./feed.ts";
-import { eventually, type Harness, processes } from "./harness.ts";
+import { eventually, processes } from "./harness.ts";
 import { asText, numberedLines, QueueCluster, type Server } from "./queue_cluster.ts";
-
-async function started(harness: Harness, flags: readonly string[] = []): Promise<QueueCluster> {
-  const cluster = await QueueCluster.started(harness, { managerFlags: flags });
-  await cluster.createTopic("t");
-  return cluster;
-}
 
 /** Kills a server while messages flow, sees them go on, and starts it again. */
 async function survive(cluster: QueueCluster, feed: Feed, victim: Server): Promise<void> {
@@ -19,7 +13,7 @@ async function survive(cluster: QueueCluster, feed: Feed, victim: Server): Promi
 }
 
 processes.test("any broker may be killed (-9) while messages flow: nothing lost, doubled or reordered", async (harness) => {
-  const cluster = await started(harness);
+  const cluster = await QueueCluster.withTopic(harness);
   const follower = cluster.start("consume", "t", "--follow");
   const feed = new Feed(cluster, "t");
   await survive(cluster, feed, await cluster.leader("t"));
@@ -36,7 +30,7 @@ processes.test("any broker may be killed (-9) while messages flow: nothing lost,
 });
 
 processes.test("any manager may be killed (-9) while messages flow, the leading one too", async (harness) => {
-  const cluster = await started(harness);
+  const cluster = await QueueCluster.withTopic(harness);
   const feed = new Feed(cluster, "t");
   for (const manager of [await cluster.leadingManager(), ...cluster.managers]) {
     await survive(cluster, feed, manager);
@@ -48,7 +42,7 @@ processes.test("any manager may be killed (-9) while messages flow, the leading 
 });
 
 processes.test("after kill -9 of everything at once all that was acknowledged is there", async (harness) => {
-  const cluster = await started(harness);
+  const cluster = await QueueCluster.withTopic(harness);
   await cluster.done(["produce", "t"], asText(numberedLines(0, 3_000)));
   await Promise.all(cluster.servers.map(({ process }) => process.kill()));
   for (const server of cluster.servers) cluster.restart(server);
@@ -60,7 +54,7 @@ processes.test("after kill -9 of everything at once all that was acknowledged is
 });
 
 processes.test("clients wait for brokers that are all away, say so, and go on when they return", async (harness) => {
-  const cluster = await started(harness);
+  const cluster = await QueueCluster.withTopic(harness);
   const feed = new Feed(cluster, "t");
   const reader = cluster.start("consume", "t", "--follow", "--from", "latest");
   await feed.progress(100);
@@ -90,7 +84,7 @@ function logged({ process }: Server, message: string): Logged[] {
 }
 
 processes.test("a broker that is stopped in an orderly way hands over before it ends", async (harness) => {
-  const cluster = await started(harness);
+  const cluster = await QueueCluster.withTopic(harness);
   const feed = new Feed(cluster, "t");
   await feed.progress(100);
   await cluster.leadersSettled();
@@ -112,7 +106,7 @@ processes.test("a broker that is stopped in an orderly way hands over before it 
 });
 
 processes.test("a broker that missed messages has them all when it leads", async (harness) => {
-  const cluster = await started(harness);
+  const cluster = await QueueCluster.withTopic(harness);
   const late = cluster.brokers.find((broker) => broker !== undefined)!;
   await late.process.kill();
   await cluster.done(["produce", "t"], asText(numberedLines(0, 2_000)));

@@ -24,8 +24,7 @@ async function started(
   brokerFlags: readonly string[] = [],
   managerFlags: readonly string[] = [],
 ) {
-  const cluster = await QueueCluster.started(harness, { managers: 1, brokerFlags, managerFlags });
-  return cluster;
+  return await QueueCluster.started(harness, { managers: 1, brokerFlags, managerFlags });
 }
 
 processes.test("topics, messages and offsets are the same in a cluster restored from a backup", async (harness) => {
@@ -105,9 +104,7 @@ processes.test("without data only topics are restored, and a damaged backup is r
   ];
   for (const [content, reason] of faults) {
     Deno.writeFileSync(`${file}.bad`, content);
-    const { code, stderr } = await cluster.run(["cluster", "restore", `${file}.bad`]);
-    assertEquals(code, 1);
-    assertStringIncludes(stderr, reason);
+    assertFails(await cluster.run(["cluster", "restore", `${file}.bad`]), 1, reason);
   }
   assertEquals(await cluster.done(["topic", "list"]), "");
   await cluster.done(["cluster", "restore", file]);

@@ -13,8 +13,7 @@ async function started(
   timeToDead = "10s",
 ): Promise<QueueCluster> {
   const managerFlags = ["--heartbeat-interval", "200ms", "--time-to-dead", timeToDead, ...flags];
-  const cluster = await QueueCluster.started(harness, { brokers, managerFlags });
-  await cluster.createTopic("t", partitions);
+  const cluster = await QueueCluster.withTopic(harness, partitions, { brokers, managerFlags });
   await cluster.allOk();
   return cluster;
 }
@@ -127,8 +126,7 @@ processes.test("a drain ends when another command cancels it, a move says for wh
   // The two of the topic, and those of the homes of groups once these are there.
   await drain.line("stderr", /b1 leads \d+ partitions? and holds [1-9]\d* replicas/);
   assertEquals(await cluster.done(["cluster", "drain", "b1", "--cancel"]), "b1 is in use\n");
-  assertEquals(await drain.status(), 1);
-  assertStringIncludes(drain.text("stderr"), "another command has cancelled it (superseded)");
+  await drain.fails(1, "another command has cancelled it (superseded)");
   const words = ["cluster", "move", "t/0", "--to", "b2,b1,b4"];
   const move = cluster.start(...words);
   await move.line("stderr", /it waits for b4: dead/);
@@ -159,8 +157,7 @@ processes.test("a broker that stays dead is replaced, learns that when it return
   // It may have got replicas of the homes of groups meanwhile.
   await eventually("its removal", () => cluster.done(["cluster", "remove", victim.id]));
   cluster.restart(victim);
-  assertEquals(await victim.process.status(), 1);
-  assertStringIncludes(victim.process.text("stderr"), "removed from the cluster");
+  await victim.process.fails(1, "removed from the cluster");
   // With an empty disk it is a new broker that happens to have the name.
   Deno.removeSync(`${cluster.data}/${victim.id}`, { recursive: true });
   cluster.restart(victim);
@@ -171,15 +168,12 @@ processes.test("a broker that stays dead is replaced, learns that when it return
 processes.test("leaders are spread, and return to a broker that was away", async (harness) => {
   const cluster = await started(harness, 3, 6);
   const spread = { b1: [6, 2], b2: [6, 2], b3: [6, 2] };
-  await eventually("leaders to be spread", async () => {
-    return JSON.stringify(await loads(cluster)) === JSON.stringify(spread);
-  });
+  const isSpread = async () => JSON.stringify(await loads(cluster)) === JSON.stringify(spread);
+  await eventually("leaders to be spread", isSpread);
   for (const broker of [cluster.brokers[0], cluster.brokers[1]]) {
     await broker.process.kill();
     await eventually("others to lead", async () => (await loads(cluster))[broker.id][1] === 0);
     cluster.restart(broker);
-    await eventually("its leaderships to be back", async () => {
-      return JSON.stringify(await loads(cluster)) === JSON.stringify(spread);
-    });
+    await eventually("its leaderships to be back", isSpread);
   }
 });

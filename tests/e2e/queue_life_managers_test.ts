@@ -6,8 +6,7 @@ import { assertFails, eventually, processes, sleep } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 processes.test("every manager is replaced, one dead and the leading one too, and brokers and clients follow", async (harness) => {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.createTopic("t");
+  const cluster = await QueueCluster.withTopic(harness);
   const feed = new Feed(cluster, "t");
   await feed.progress(100);
   const former = [...cluster.managers];

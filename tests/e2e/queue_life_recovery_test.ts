@@ -39,8 +39,7 @@ function hasSetAside(cluster: QueueCluster, { id }: Server): boolean {
 }
 
 processes.test("a partition goes on from its survivor, above all offsets known; old replicas are kept aside", async (harness) => {
-  const cluster = await QueueCluster.started(harness, { managerFlags: QUICK });
-  await cluster.createTopic("t");
+  const cluster = await QueueCluster.withTopic(harness, 1, { managerFlags: QUICK });
   await cluster.createTopic("u", 2);
   // They are recovered too, and must not be half made when brokers are lost.
   await cluster.homesMade();
@@ -96,8 +95,7 @@ processes.test("a partition goes on from its survivor, above all offsets known; 
 });
 
 processes.test("a consumer that read what was lost gets every message that comes after the recovery", async (harness) => {
-  const cluster = await QueueCluster.started(harness, { managerFlags: QUICK });
-  await cluster.createTopic("t");
+  const cluster = await QueueCluster.withTopic(harness, 1, { managerFlags: QUICK });
   await cluster.allOk();
   await produce(cluster, 0, 10);
   const leader = await cluster.leader("t");
@@ -129,8 +127,7 @@ processes.test("a consumer that read what was lost gets every message that comes
 });
 
 processes.test("a recovered partition gets its replicas on other brokers, and a crash right after is no harm", async (harness) => {
-  const cluster = await QueueCluster.started(harness, { managerFlags: QUICK, brokers: 5 });
-  await cluster.createTopic("t");
+  const cluster = await QueueCluster.withTopic(harness, 1, { managerFlags: QUICK, brokers: 5 });
   await cluster.allOk();
   await produce(cluster, 0, 1_000);
   const survivor = await knownEnd(cluster, 1_000);

@@ -23,8 +23,7 @@ async function allOk(cluster: QueueCluster, topic: string): Promise<void> {
 }
 
 processes.test("a partition moves to brokers that joined later, while messages flow", async (harness) => {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.createTopic("t");
+  const cluster = await QueueCluster.withTopic(harness);
   const former = [...cluster.brokers];
   const joined = ["b4", "b5", "b6"].map((id) => cluster.addBroker(id));
   await cluster.ready();
@@ -44,17 +43,16 @@ processes.test("a partition moves to brokers that joined later, while messages f
 });
 
 processes.test("a partition that was moved away and back is whole", async (harness) => {
-  const cluster = await QueueCluster.started(harness, { brokers: 4 });
-  await cluster.createTopic("t");
+  const cluster = await QueueCluster.withTopic(harness, 1, { brokers: 4 });
   const moves = ["b2,b3,b4", "b3,b4,b1", "b1,b2,b3", "b4,b1,b2"];
   const lines = numberedLines(0, 100 * moves.length);
   for (const [round, to] of moves.entries()) {
     await cluster.done(["produce", "t"], asText(lines.slice(100 * round, 100 * round + 100)));
     // A broker that still deletes its former replica refuses a new one for a moment.
-    await eventually(`the move to ${to}`, async () => {
-      const { code } = await cluster.run(["cluster", "move", "t/0", "--to", to]);
-      return code === 0;
-    });
+    await eventually(
+      `the move to ${to}`,
+      () => cluster.done(["cluster", "move", "t/0", "--to", to]),
+    );
   }
   assertEquals((await describe(cluster, "t"))[0].voters.toSorted(), ["b1", "b2", "b4"]);
   await (await cluster.leader("t")).process.kill();
@@ -62,8 +60,7 @@ processes.test("a partition that was moved away and back is whole", async (harne
 });
 
 processes.test("a broker that lost its disk returns as another and has everything again", async (harness) => {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.createTopic("t", 3);
+  const cluster = await QueueCluster.withTopic(harness, 3);
   const lines = numberedLines(0, 1_000);
   await cluster.done(["produce", "t", "--partition", "1"], asText(lines));
   const [victim, other] = cluster.brokers;
@@ -91,8 +88,7 @@ processes.test("a second broker of a name that is alive is kept out", async (har
 });
 
 processes.test("a deleted topic leaves every disk, also that of a broker that was away", async (harness) => {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.createTopic("t", 2);
+  const cluster = await QueueCluster.withTopic(harness, 2);
   await cluster.done(["produce", "t"], asText(numberedLines(0, 100)));
   const [away, ...present] = cluster.brokers;
   await cluster.hosts(away, 2);
@@ -148,8 +144,7 @@ for (
   ] as const
 ) {
   processes.test(`a manager whose disk is ${fault} is taken in again and counts`, async (harness) => {
-    const cluster = await QueueCluster.started(harness);
-    await cluster.createTopic("t", 3);
+    const cluster = await QueueCluster.withTopic(harness, 3);
     const [victim, other] = cluster.managers;
     const former = await manager(cluster, victim);
     await victim.process.kill();

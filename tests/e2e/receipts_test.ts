@@ -4,8 +4,7 @@ import { processes } from "./harness.ts";
 import { asText, numberedLines, QueueCluster } from "./queue_cluster.ts";
 
 processes.test("receipts prove after a kill of all brokers that nothing acknowledged was lost", async (harness) => {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.createTopic("t", 3);
+  const cluster = await QueueCluster.withTopic(harness, 3);
   const file = join(harness.temporaryDirectory(), "sent.jsonl");
   const lines = asText(numberedLines(0, 5_000));
   await cluster.done(["produce", "t", "--receipts", file], lines);

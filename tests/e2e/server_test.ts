@@ -1,6 +1,6 @@
 /** `trilog server`: alone, and from one to three. */
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { assertAllThere, Feed } from "./feed.ts";
 import { eventually, freePort, processes } from "./harness.ts";
@@ -101,12 +101,9 @@ processes.test("three servers with one command line found one cluster, and a clu
   await founder.line("stderr", /registered/);
   assertEquals(await founder.terminate(), 0);
   const wrong = harness.start(...alone, "--join", addresses[0]);
-  assertEquals(await wrong.status(), 1);
-  assertStringIncludes(wrong.text("stderr"), "this server has founded a cluster of its own");
+  await wrong.fails(1, "this server has founded a cluster of its own");
   Deno.removeSync(join(cluster.data, "alone", "manager"), { recursive: true });
-  const lost = harness.start(...alone);
-  assertEquals(await lost.status(), 1);
-  assert(lost.text("stderr").includes("its manager has none"), lost.text("stderr"));
+  await harness.start(...alone).fails(1, "its manager has none");
 });
 
 processes.test("a server with three cores has a broker on each, started again alone; fewer are emptied first", async (harness) => {

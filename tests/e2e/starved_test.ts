@@ -34,8 +34,7 @@ function elections(cluster: QueueCluster): number {
 }
 
 processes.test("servers that run 40 ms of each 400 ms keep their leaders, and nothing is lost", async (harness) => {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.createTopic("t");
+  const cluster = await QueueCluster.withTopic(harness);
   await cluster.createTopic("quiet", PARTITIONS);
   await cluster.allOk();
   await cluster.homesMade();

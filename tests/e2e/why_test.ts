@@ -3,8 +3,7 @@ import { eventually, processes } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 processes.test("why says who sent a message, when each replica had it, and what groups made of it", async (harness) => {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.createTopic("t", 1);
+  const cluster = await QueueCluster.withTopic(harness, 1);
   const sentMs = Date.now();
   await cluster.done(["produce", "t", "--key-separator", ":"], "a:one\nb:two\nc:three\n");
   await cluster.done(["consume", "t", "--group", "readers", "--max", "2"]);

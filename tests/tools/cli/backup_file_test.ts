@@ -12,6 +12,7 @@ import { pack } from "../../../lib/base/msgpack.ts";
 import { USUAL_SETTINGS } from "../../../lib/queue/groups/work_rules.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { replaced, temporaryDirectory } from "../../surroundings.ts";
+import { throwsWith } from "../../refusals.ts";
 
 const files = (directory: string) => [...Deno.readDirSync(directory)].map(({ name }) => name);
 const end: Part = { kind: "end", topics: 0, messages: 0 };
@@ -85,8 +86,7 @@ Deno.test("a backup that takes longer than the time to the next one is not repla
   const directory = temporaryDirectory();
   const path = join(directory, "a.backup");
   const first = new BackupWriter(path, true);
-  const error = assertThrows(() => new BackupWriter(path, true), TrilogError);
-  assertEquals(error.code, "file_exists");
+  throwsWith("file_exists", () => new BackupWriter(path, true));
   first.add(end);
   first.finish();
   assertEquals([...readBackup(path)], [end]);

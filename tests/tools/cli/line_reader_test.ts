@@ -1,7 +1,7 @@
-import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { LineReader } from "../../../lib/tools/cli/line_reader.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 Deno.test("lines come one by one, in raw mode only while they are typed", async () => {
   const terminal = new FakeTerminal({ isTerminal: true, input: ["hel", "lo\rwor", "ld\r"] });
@@ -30,8 +30,7 @@ Deno.test("Ctrl-D ends, Ctrl-C gives up a line and then cancels", async () => {
   assertEquals(await reader.next("> "), "def");
   assertStringIncludes(terminal.stderr, "^C\x1b[K\r\n");
   assertEquals(await reader.next("> "), null);
-  const error = await assertRejects(() => reader.next("> "), TrilogError);
-  assertEquals(error.code, "cancelled");
+  await rejectsWith("cancelled", () => reader.next("> "));
   assertEquals(terminal.rawModes.at(-1), false);
 });
 

@@ -3,6 +3,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { type Command, defineCommand } from "../../../lib/tools/cli/command.ts";
 import { commandHelp } from "../../../lib/tools/cli/help.ts";
 import { parseCommand, resolveCommand } from "../../../lib/tools/cli/parse.ts";
+import { throwsWith } from "../../refusals.ts";
 
 const everyFlag = defineCommand({
   name: "every",
@@ -40,8 +41,7 @@ function parse(words: readonly string[], environment: Record<string, string> = {
 }
 
 function refusal(words: readonly string[], environment: Record<string, string> = {}): string {
-  const error = assertThrows(() => parse(words, environment), TrilogError);
-  assertEquals(error.code, "usage");
+  const error = throwsWith("usage", () => parse(words, environment));
   return error.message;
 }
 

@@ -6,14 +6,14 @@ import { clientSockets, ServerTls } from "../../../lib/tools/credentials/tls_fil
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { temporaryDirectory, variable } from "../../surroundings.ts";
+import { throwsWith } from "../../refusals.ts";
 
 const block = (label: string, body = "QQ==") =>
   `-----BEGIN ${label}-----\n${body}\n-----END ${label}-----\n`;
 
 function refusal(file: string | Uint8Array, kind: PemKind): string {
   const bytes = typeof file === "string" ? utf8(file) : file;
-  const error = assertThrows(() => pemText(bytes, "f", kind), TrilogError);
-  assertEquals(error.code, "usage");
+  const error = throwsWith("usage", () => pemText(bytes, "f", kind));
   return error.message.replace(`Cannot use ${kind} file f: `, "");
 }
 
