@@ -1,17 +1,15 @@
 /**
  * The part of MessagePack that trilog uses: null, booleans, numbers, strings, binary, arrays, and maps with
- * string keys. Encoding is the `@msgpack/msgpack` library's. Decoding is our own single walk,
- * because hostile bytes must cost bounded memory: a length counts only as far as there are
- * bytes, nesting is limited, strings must be UTF-8, extension types and whole numbers that a
- * double cannot hold exactly are refused rather than bent.
+ * string keys. Decoding is a single walk, because hostile bytes must cost bounded memory: a length
+ * counts only as far as there are bytes, nesting is limited, strings must be UTF-8, extension types
+ * and whole numbers that a double cannot hold exactly are refused rather than bent.
  *
- * That library's own decoder lets numbers lose digits, takes bytes that are not UTF-8 and allocates
- * by claimed counts. It would need a second walk before it; one walk that does both is a third
- * faster.
+ * The decoder of `@msgpack/msgpack` lets numbers lose digits, takes bytes that are not UTF-8 and
+ * allocates by claimed counts. It would need a second walk before it; one walk that does both is a
+ * third faster.
  */
 
-import { Encoder } from "@msgpack/msgpack";
-import { charactersOf, copyBriefly, textOf, viewOf } from "./bytes.ts";
+import { charactersOf, textOf, utf8, viewOf } from "./bytes.ts";
 import { TrilogError } from "./errors.ts";
 import { limits } from "./limits.ts";
 
@@ -25,34 +23,31 @@ export type Packable =
   | readonly Packable[]
   | { readonly [name: string]: Packable };
 
-const encoder = new Encoder({ maxDepth: limits.nestingDepth, initialBufferSize: 4096 });
-
-/** What the encoder's buffer holds, and the view of it. */
+/** What {@link shared} holds, and the view of it. */
 let packed: { readonly value: Packable; readonly bytes: Uint8Array } | null = null;
 
 /** The bytes of a value, in an array of their own. */
 export function pack(value: Packable): Uint8Array {
   packed = null;
-  return encoder.encode(value);
+  return shared.overwrite(value).slice();
 }
 
 /**
- * The bytes of a value as a view of the encoder's own buffer: valid only until anything else is
+ * The bytes of a value as a view of the writer's own buffer: valid only until anything else is
  * packed, for callers that copy them onwards at once. The same array again costs nothing, so that a
  * frame for several peers is encoded once; it must not have changed in between.
  */
 export function packShared(value: Packable): Uint8Array {
   if (packed?.value === value) return packed.bytes;
   packed = null;
-  const bytes = encoder.encodeSharedRef(value);
+  const bytes = shared.overwrite(value);
   packed = { value, bytes };
   return bytes;
 }
 
-/** The bytes of a value for callers that soon drop them: see {@link copyBriefly}. */
+/** The bytes of a value for callers that soon drop them: they share a buffer with others. */
 export function packBriefly(value: Packable): Uint8Array {
-  packed = null;
-  return copyBriefly(encoder.encodeSharedRef(value));
+  return brief.add(value);
 }
 
 /** What a list of `count` values begins with: the values may then be packed one by one. */
@@ -76,6 +71,149 @@ export function unpack(bytes: Uint8Array, maxValues: number = Infinity): Packabl
   if (reader.at !== bytes.length) throw malformed("bytes are left over");
   return value;
 }
+
+const SMALLEST_BUFFER_BYTES = 64 * 1024;
+/** A type and the longest number. */
+const HEAD_BYTES = 9;
+/** ASCII strings up to this long are copied code by code, which is faster than an encoder. */
+const COPIED_STRING_BYTES = 255;
+
+/**
+ * Writes each value in its shortest form: byte for byte what `@msgpack/msgpack` writes, which earlier
+ * releases used. That library walks each string twice, offers each list to its extensions, and
+ * cannot write a value where it is to stay.
+ */
+class Writer {
+  private bytes = new Uint8Array(0);
+  private view = viewOf(this.bytes);
+  /** Where the value begins that is being written. */
+  private start = 0;
+  private at = 0;
+
+  /** A view of the value's bytes, behind those of earlier values. */
+  add(value: Packable): Uint8Array {
+    this.start = this.at;
+    this.append(value, 1);
+    return this.bytes.subarray(this.start, this.at);
+  }
+
+  /** The same in the place of earlier values, whose views it changes. */
+  overwrite(value: Packable): Uint8Array {
+    this.at = 0;
+    return this.add(value);
+  }
+
+  private append(value: Packable, depth: number): void {
+    if (depth > limits.nestingDepth) throw new RangeError("Cannot pack value: it is too deep");
+    this.reserve(HEAD_BYTES);
+    if (typeof value === "number") this.number(value);
+    else if (typeof value === "string") this.text(value);
+    else if (Array.isArray(value)) {
+      this.count(value.length, 0x90, 0xdc);
+      for (let at = 0; at < value.length; at += 1) this.append(value[at], depth + 1);
+    } else if (value === null || value === undefined) this.bytes[this.at++] = 0xc0;
+    else if (ArrayBuffer.isView(value)) {
+      this.unsigned(value.length, 0xc4);
+      this.copy(value);
+    } else if (typeof value === "boolean") this.bytes[this.at++] = value ? 0xc3 : 0xc2;
+    else if (typeof value === "object") {
+      const entries = Object.entries(value);
+      this.count(entries.length, 0x80, 0xde);
+      for (const [name, part] of entries) {
+        this.text(name);
+        this.append(part, depth + 1);
+      }
+    } else throw new TypeError(`Cannot pack value: it is a ${typeof value}`);
+  }
+
+  private number(value: number): void {
+    if (value === value >>> 0) {
+      if (value < 0x80) this.bytes[this.at++] = value;
+      else this.unsigned(value, 0xcc);
+    } else if (!Number.isSafeInteger(value)) this.view.setFloat64(this.head(0xcb, 8), value);
+    else if (value > 0 || value < -(2 ** 31)) {
+      const at = this.head(value > 0 ? 0xcf : 0xd3, 8);
+      this.view.setInt32(at, Math.floor(value / 2 ** 32));
+      this.view.setInt32(at + 4, value);
+    } else if (value < -(2 ** 15)) this.view.setInt32(this.head(0xd2, 4), value);
+    else if (value < -(2 ** 7)) this.view.setInt16(this.head(0xd1, 2), value);
+    else if (value < -32) this.view.setInt8(this.head(0xd0, 1), value);
+    else this.bytes[this.at++] = value;
+  }
+
+  private text(value: string): void {
+    if (value.length <= COPIED_STRING_BYTES && this.ascii(value)) return;
+    const bytes = utf8(value);
+    this.reserve(HEAD_BYTES);
+    this.textHead(bytes.length);
+    this.copy(bytes);
+  }
+
+  /** False, and nothing is appended, where it has another character. */
+  private ascii(value: string): boolean {
+    const { length } = value;
+    this.reserve(HEAD_BYTES + length);
+    const before = this.at;
+    this.textHead(length);
+    const { bytes, at } = this;
+    let all = 0;
+    for (let next = 0; next < length; next += 1) all |= bytes[at + next] = value.charCodeAt(next);
+    this.at = all < 0x80 ? at + length : before;
+    return all < 0x80;
+  }
+
+  private textHead(length: number): void {
+    if (length < 32) this.bytes[this.at++] = 0xa0 | length;
+    else this.unsigned(length, 0xd9);
+  }
+
+  /** Of a list or a map: within `shortType`, or behind `type` in 16 bits or the next in 32. */
+  private count(count: number, shortType: number, type: number): void {
+    if (count < 16) this.bytes[this.at++] = shortType | count;
+    else this.wide(count, type);
+  }
+
+  /** `type` is that of 8 bits; those of 16 and 32 follow it. */
+  private unsigned(value: number, type: number): void {
+    if (value < 2 ** 8) this.bytes[this.head(type, 1)] = value;
+    else this.wide(value, type + 1);
+  }
+
+  private wide(value: number, type: number): void {
+    if (value < 2 ** 16) this.view.setUint16(this.head(type, 2), value);
+    else this.view.setUint32(this.head(type + 1, 4), value);
+  }
+
+  /** Writes a type; returns the place of the `width` bytes behind it. */
+  private head(type: number, width: number): number {
+    this.bytes[this.at] = type;
+    this.at += 1 + width;
+    return this.at - width;
+  }
+
+  private copy(bytes: Uint8Array): void {
+    this.reserve(bytes.length);
+    this.bytes.set(bytes, this.at);
+    this.at += bytes.length;
+  }
+
+  private reserve(count: number): void {
+    if (count > this.bytes.length - this.at) this.renew(count);
+  }
+
+  /** Goes on in a new buffer; views of earlier values keep the old one. */
+  private renew(count: number): void {
+    const kept = this.bytes.subarray(this.start, this.at);
+    this.bytes = new Uint8Array(Math.max(SMALLEST_BUFFER_BYTES, 2 * (kept.length + count)));
+    this.bytes.set(kept);
+    this.view = viewOf(this.bytes);
+    this.start = 0;
+    this.at = kept.length;
+  }
+}
+
+const shared = new Writer();
+const brief = new Writer();
 
 function malformed(state: string): TrilogError {
   return new TrilogError("malformed", `Cannot decode message: ${state}`);

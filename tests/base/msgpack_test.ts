@@ -1,8 +1,9 @@
+import { encode as libraryEncode } from "@msgpack/msgpack";
 import { assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { decode as witnessDecode, encode as witnessEncode } from "@std/msgpack";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { limits } from "../../lib/base/limits.ts";
-import { pack, type Packable, packShared, unpack } from "../../lib/base/msgpack.ts";
+import { pack, type Packable, packBriefly, packShared, unpack } from "../../lib/base/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
 
 const SUITE = new URL("../../../shared/data/msgpack/msgpack-test-suite.json", import.meta.url);
@@ -99,6 +100,30 @@ Deno.test("an independent implementation writes what we read and reads what we w
     assertEquals(unpack(witnessEncode(value as Parameters<typeof witnessEncode>[0])), value);
   }
   for (const value of NUMBERS) assertEquals(Number(witnessDecode(pack(value))), value);
+});
+
+Deno.test("values are packed byte for byte as by the library of earlier releases", () => {
+  const edges = [0, 15, 16, 31, 32, 255, 256, 65_535, 65_536].flatMap((length) => [
+    "x".repeat(length),
+    `${"x".repeat(Math.max(0, length - 2))}\u00e9`,
+    "\u0100".repeat(length),
+    new Uint8Array(length).fill(200),
+    Array(length).fill(true),
+    Object.fromEntries(Array.from({ length }, (_, at) => [`\u00e9${at}`, null])),
+  ]);
+  const numbers = [-0, -(2 ** 31), 2 ** 32 + 2 ** 31, 2 ** 53, -(2 ** 53), NaN, Infinity];
+  for (const value of [...SAMPLES, ...NUMBERS, ...edges, ...numbers]) {
+    assertEquals(pack(value).toHex(), libraryEncode(value).toHex());
+  }
+});
+
+Deno.test("what is packed briefly stays whole, wherever a buffer ends", () => {
+  const values = Array.from(
+    { length: 20_000 },
+    (_, at) => [at, "x".repeat(at % 40), { "\u00e9": -at * 2 ** 20 }, new Uint8Array(at % 7)],
+  );
+  const all = values.map(packBriefly);
+  assertEquals(all.findIndex((bytes, at) => bytes.toHex() !== pack(values[at]).toHex()), -1);
 });
 
 Deno.test("binary is a view into what it was decoded from", () => {
