@@ -83,6 +83,8 @@ const FRAME_LIMITS = {
   bytes: limits.clientFrameBytes / 2,
   count: limits.batchedCommands,
 };
+/** Commands are not halved: a second entry and its syncs cost what that gains. */
+const QUESTION_LIMITS = { ...FRAME_LIMITS, halvedCallers: 128 };
 /** Of the time that a call may take, this much is left for the way there and back. */
 const WAY_MS = 100;
 
@@ -109,7 +111,7 @@ export class RemoteBackend implements Backend {
     private readonly clock: Clock,
   ) {
     const ask = (stale: boolean) =>
-      new TurnBatches(clock, FRAME_LIMITS, (questions, endMs) => {
+      new TurnBatches(clock, QUESTION_LIMITS, (questions, endMs) => {
         return this.askTogether(questions, stale, endMs);
       });
     this.commands = new TurnBatches(clock, FRAME_LIMITS, (commands, endMs) => {

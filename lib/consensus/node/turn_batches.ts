@@ -31,6 +31,12 @@ export interface BatchLimits {
   /** A content that is larger makes a batch of its own. */
   readonly bytes: number;
   readonly count: number;
+  /**
+   * Callers that ask again when they are answered move as one batch, so that a client and its node
+   * wait for each other. Of so many or more, with no other batch under way, the first half asks again
+   * before the second is answered: then both sides work at once. Default: never.
+   */
+  readonly halvedCallers?: number;
 }
 
 /** Contents whose deadlines lie in the same stretch of this length share a batch. */
@@ -41,6 +47,8 @@ export class TurnBatches {
   private open = new Map<number, Batch>();
   private full: Batch[] = [];
   private scheduled = false;
+  /** Batches that were sent and have no outcomes yet. */
+  private underWay = 0;
 
   constructor(
     private readonly clock: Clock,
@@ -120,14 +128,19 @@ export class TurnBatches {
 
   private async send({ contents, callers, endMs }: Batch): Promise<void> {
     let outcomes: readonly Outcome[];
+    this.underWay += 1;
     try {
       outcomes = await this.run(contents, endMs);
     } catch (thrown) {
       const error = toTrilogError(thrown);
       outcomes = contents.map(() => error);
     }
+    this.underWay -= 1;
+    const { halvedCallers = Infinity } = this.limits;
+    const isHalved = this.underWay === 0 && callers.length >= halvedCallers;
     let at = 0;
     for (const caller of callers) {
+      if (isHalved && caller === callers[callers.length >> 1]) await this.afterNextFlush();
       if ("count" in caller) caller.settle(outcomes.slice(at, at += caller.count));
       else {
         const outcome = outcomes[at++];
@@ -135,6 +148,11 @@ export class TurnBatches {
         else caller.resolve(outcome);
       }
     }
+  }
+
+  /** Two turns: callers that were just answered schedule their flush behind the first. */
+  private afterNextFlush(): Promise<void> {
+    return new Promise((resolve) => this.clock.nextTurn(() => this.clock.nextTurn(resolve)));
   }
 }
 

@@ -1,12 +1,17 @@
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { answerOf, type Outcome, TurnBatches } from "../../../lib/consensus/node/turn_batches.ts";
+import {
+  answerOf,
+  type BatchLimits,
+  type Outcome,
+  TurnBatches,
+} from "../../../lib/consensus/node/turn_batches.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 
 const BAD = 99;
 
 /** Answers each content with itself, but for the bad ones; notes each batch and its deadline. */
-function batches(limits = { bytes: 100, count: 4 }) {
+function batches(limits: BatchLimits = { bytes: 100, count: 4 }) {
   const clock = new VirtualClock();
   const runs: { contents: number[]; endMs: number }[] = [];
   const refusal = new TrilogError("overloaded", "Cannot do it: so the test says");
@@ -43,6 +48,20 @@ Deno.test("single contents share a batch with others, and get their answer or th
   const outcomes = await clock.settle(Promise.all([one(1), add(5_000, 2, 3), one(BAD), one(5)]));
   assertEquals(outcomes.map(resultsOf), [[1], [2, 3], ["overloaded"], [5]]);
   assertEquals(runs.map(({ contents }) => contents), [[1, 2, 3, BAD], [5]]);
+});
+
+Deno.test("many callers that ask again go on as two batches, each with its own answer", async () => {
+  const sizesWith = async (callers: number) => {
+    const { clock, runs, turn, contentOf } = batches({ bytes: 100, count: 100, halvedCallers: 6 });
+    await clock.settle(Promise.all(Array.from({ length: callers }, async (_, at) => {
+      for (const first of [at, at + 10]) {
+        assertEquals(await turn.addOne(contentOf(first), 5_000), contentOf(first));
+      }
+    })));
+    return runs.map(({ contents }) => contents.length);
+  };
+  assertEquals(await sizesWith(5), [5, 5]);
+  assertEquals(await sizesWith(7), [7, 3, 4]);
 });
 
 Deno.test("a batch that fails as a whole is the error of each content", async () => {
