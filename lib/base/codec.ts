@@ -30,13 +30,15 @@ function malformed(thing: string, state: string): TrilogError {
   return new TrilogError("malformed", `Cannot decode ${thing}: ${state}`);
 }
 
+const same = <T>(value: T): T => value;
+
 /** A codec for values that travel as they are, given the test that they must pass. */
 function plain<T extends Packable>(
   description: string,
   accepts: (packed: Packable) => packed is T,
 ): Codec<T> {
   return {
-    encode: (value) => value,
+    encode: same,
     decode(packed, thing) {
       if (!accepts(packed)) throw malformed(thing, `not ${description}`);
       return packed;
@@ -83,8 +85,8 @@ export const label: Codec<string> = plain(
 
 /** Any value, as it travels. */
 export const packed: Codec<Packable> = {
-  encode: (value) => value,
-  decode: (packed) => packed,
+  encode: same,
+  decode: same,
 };
 
 /** One of a few words. */
@@ -158,6 +160,9 @@ export function since<T>(
 export function record<T extends object>(fields: Fields<T>): Codec<Readonly<T>> {
   const names = Object.keys(fields) as (keyof T & string)[];
   const codecs = names.map((field) => fields[field] as Codec<unknown>);
+  // Taken out once: codecs have many shapes, which makes each look into one slow.
+  const encoders = codecs.map(({ encode }) => encode === same ? null : encode);
+  const decoders = codecs.map(({ decode }) => decode);
   const laters = codecs.filter((codec) => "since" in codec) as LaterField<unknown>[];
   const fixed = codecs.length - laters.length;
   assert(laters.length === 0 || codecs[fixed] === laters[0], "later fields come last");
@@ -174,7 +179,9 @@ export function record<T extends object>(fields: Fields<T>): Codec<Readonly<T>> 
       while (count > fixed && isAbsent(value, count - 1)) count -= 1;
       const packed = new Array<Packable>(count);
       for (let at = 0; at < count; at += 1) {
-        packed[at] = codecs[at].encode(value[names[at]], level, leftOut);
+        const field = value[names[at]];
+        const encode = encoders[at];
+        packed[at] = encode === null ? field as Packable : encode(field, level, leftOut);
       }
       return packed;
     },
@@ -187,7 +194,7 @@ export function record<T extends object>(fields: Fields<T>): Codec<Readonly<T>> 
       const value: Record<string, unknown> = {};
       for (let at = 0; at < names.length; at += 1) {
         value[names[at]] = at < packed.length
-          ? codecs[at].decode(packed[at], names[at], level)
+          ? decoders[at](packed[at], names[at], level)
           : laters[at - fixed].absent;
       }
       return value as T;

@@ -261,11 +261,16 @@ assert(limits.groups < limits.partitionGroups, "every group finds room in every 
 
 assert(limits.reservedConnections < limits.connections, "clients get in too");
 
-const NAME = /^[a-zA-Z0-9._-]{1,249}$/;
+/** 1 for the code of each character of names. A pattern costs more than a short name's loop. */
+const IN_NAMES = new Uint8Array(128).map((_, code) => +/[\w.-]/.test(String.fromCharCode(code)));
 /** What {@link isValidName} asks for, for errors. */
 export const NAME_RULE = "a name has 1 to 249 letters, digits, dots, dashes or underscores";
 
 /** Whether `name` may name a topic, group or node. Names never become paths. */
 export function isValidName(name: unknown): name is string {
-  return typeof name === "string" && NAME.test(name) && name !== "." && name !== "..";
+  if (typeof name !== "string" || name.length > limits.nameCharacters) return false;
+  for (let at = 0; at < name.length; at += 1) {
+    if (IN_NAMES[name.charCodeAt(at)] !== 1) return false;
+  }
+  return name.length > 2 || !["", ".", ".."].includes(name);
 }

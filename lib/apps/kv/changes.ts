@@ -21,21 +21,21 @@ export class Changes {
   /** Those before `first` are forgotten, and cut off when they are more than half of the list. */
   private list: Change[] = [];
   private first = 0;
-  private bytes = 0;
   /** Bytes of all changes ever added here, and the same when the listed changes were added. */
   private addedBytes = 0;
   private addedAt: number[] = [];
+  /** Bytes of all that are forgotten. */
+  private forgottenBytes = 0;
 
   add(change: Change): void {
-    const bytes = sizeOf(change);
     this.list.push(change);
-    this.bytes += bytes;
-    this.addedBytes += bytes;
+    this.addedBytes += change.key.length + (change.value?.length ?? 0);
     this.addedAt.push(this.addedBytes);
     while (
-      this.list.length - this.first > limits.watchedChanges || this.bytes > limits.watchedBytes
+      this.list.length - this.first > limits.watchedChanges ||
+      this.addedBytes - this.forgottenBytes > limits.watchedBytes
     ) {
-      this.bytes -= sizeOf(this.list[this.first]);
+      this.forgottenBytes = this.addedAt[this.first];
       this.first += 1;
     }
     if (this.first * 2 > this.list.length) {
@@ -79,8 +79,4 @@ export class Changes {
     if (revision + 1 < oldest) return null;
     return this.list.slice(this.first + (revision + 1 - oldest));
   }
-}
-
-function sizeOf({ key, value }: Change): number {
-  return key.length + (value?.length ?? 0);
 }

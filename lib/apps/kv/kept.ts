@@ -8,6 +8,10 @@ import { charactersOf, newBytesBriefly } from "../../base/bytes.ts";
 
 /** Longest value that is kept as a string. */
 const SHORT_VALUE_BYTES = 1024;
+/** So many bytes are copied faster by a loop than by the runtime's encoder. */
+const FEW_BYTES = 48;
+
+const encoder = new TextEncoder();
 
 export type Kept = string | Uint8Array;
 
@@ -23,6 +27,8 @@ export function keep(value: Uint8Array): Kept {
 export function bytesOf(kept: Kept): Uint8Array {
   if (typeof kept !== "string") return kept;
   const bytes = newBytesBriefly(kept.length);
+  // ASCII is its own UTF-8, and nothing else fits.
+  if (kept.length > FEW_BYTES && encoder.encodeInto(kept, bytes).read === kept.length) return bytes;
   for (let at = 0; at < kept.length; at += 1) bytes[at] = kept.charCodeAt(at);
   return bytes;
 }

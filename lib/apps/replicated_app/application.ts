@@ -4,7 +4,7 @@
  */
 
 import type { ErrorCode } from "../../base/errors.ts";
-import type { Packable } from "../../base/msgpack.ts";
+import { type Packable, packBriefly } from "../../base/msgpack.ts";
 import { type Fields, Form, type Forms, type UnionOf, type Variant, Variants } from "./variants.ts";
 
 /**
@@ -79,6 +79,13 @@ export class Application<C extends Commands, A extends Forms> {
 
   readonly encodeCommand = (command: UnionOf<"op", FormsOf<C, "change">>): Uint8Array =>
     this.changes.pack(command);
+
+  /** The same under an id, which is the first field: a copy of the request costs more than this. */
+  encodeChange(request: UnionOf<"op", FormsOf<C, "change">>, requestId: string): Uint8Array {
+    const fields = this.changes.encode(request) as Packable[];
+    fields[1] = requestId;
+    return packBriefly(fields);
+  }
 
   /** The command in `bytes`, its values not yet judged; null where it is none. */
   readonly decodeCommand = (bytes: Uint8Array): UnionOf<"op", FormsOf<C, "change">> | null =>

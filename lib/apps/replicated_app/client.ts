@@ -82,7 +82,7 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
     if (command?.kind !== "change") return undefined;
     const requestId: string | null = request.requestId ?? this.knownRequestId();
     if (requestId === null) return undefined;
-    const bytes = application.changes.pack({ ...request, requestId });
+    const bytes = application.encodeChange(request, requestId);
     return { requestId, answer: backend.command(bytes, timeoutMs) };
   }
 
@@ -162,7 +162,7 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
       const first = fresh ? undefined : made;
       const requestId = first?.requestId ?? given ?? await this.newRequestId(attempts, fresh);
       if (requestId === null) break;
-      const bytes = application.changes.pack({ ...request, requestId });
+      const bytes = application.encodeChange(request, requestId);
       const attempt = (timeoutMs: number) => this.backend.command(bytes, timeoutMs);
       const packed = await attempts.run(attempt, first?.answer);
       const certain = attempts.certain && given === null;

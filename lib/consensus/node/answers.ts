@@ -114,7 +114,8 @@ export function weightOf(value: Packable): number {
     return typeof value === "string" ? VALUE_BYTES + value.length : VALUE_BYTES;
   }
   if (value instanceof Uint8Array) return VALUE_BYTES + value.length;
+  const parts = Array.isArray(value) ? value : Object.values(value);
   let bytes = VALUE_BYTES;
-  for (const part of Array.isArray(value) ? value : Object.values(value)) bytes += weightOf(part);
+  for (let at = 0; at < parts.length; at += 1) bytes += weightOf(parts[at]);
   return bytes;
 }

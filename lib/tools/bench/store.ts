@@ -49,6 +49,8 @@ export function measureKv(
     const constant = new Uint8Array(flags.size).fill(97);
     const valueOf = (number: number) =>
       history === null ? constant : utf8(String(number).padEnd(flags.size, "a"));
+    const set = (key: Uint8Array, value: Uint8Array) =>
+      ({ op: "set", key, value, ttlMs: null, requestId: null }) as const;
     const deleteAll = () =>
       measured(firstOf(KEYS, flags), UNINTERRUPTED, async (number, worker) => {
         const request = { op: "delete", key: key(number), requestId: null } as const;
@@ -60,8 +62,7 @@ export function measureKv(
       deleteAll,
       async () => {
         const sets = await measured(flags, signal, async (number, worker) => {
-          const set = { op: "set", key: key(number), value: valueOf(number) } as const;
-          requireDone(await clients[worker].run({ ...set, ttlMs: null, requestId: null }));
+          requireDone(await clients[worker].run(set(key(number), valueOf(number))));
         });
         const gets = await measured(flags, signal, async (number, worker) => {
           requireDone(await clients[worker].run({ op: "get", key: key(number) }));
