@@ -28,13 +28,17 @@ function buildTable(): Int32Array {
 
 /** CRC-32C of `bytes` from `from` up to `to`, as a number in [0, 2^32). */
 export function crc32c(bytes: Uint8Array, from = 0, to: number = bytes.length): number {
-  if (to - from <= SHORT_BYTES) return crcOfShort(bytes, from, to);
+  if (to - from <= SHORT_BYTES) return ~byFour(-1, bytes, from, to) >>> 0;
+  const stepsEnd = to - (to - from) % SLICES;
+  return ~byFour(bySixteen(bytes, from, stepsEnd), bytes, stepsEnd, to) >>> 0;
+}
+
+/** Nothing may follow the loop: V8 compiles it in its first run, and would drop that code in each. */
+function bySixteen(bytes: Uint8Array, from: number, to: number): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const t = table;
-  const stepsEnd = from + ((to - from) & ~(SLICES - 1));
   let crc = -1;
-  let at = from;
-  for (; at < stepsEnd; at += SLICES) {
+  for (let at = from; at < to; at += SLICES) {
     const a = view.getInt32(at, true) ^ crc;
     const b = view.getInt32(at + 4, true);
     const c = view.getInt32(at + 8, true);
@@ -48,18 +52,16 @@ export function crc32c(bytes: Uint8Array, from = 0, to: number = bytes.length): 
       t[768 + (d & 0xff)] ^ t[512 + ((d >>> 8) & 0xff)] ^
       t[256 + ((d >>> 16) & 0xff)] ^ t[d >>> 24];
   }
-  for (; at < to; at += 1) crc = (crc >>> 8) ^ t[(crc ^ bytes[at]) & 0xff];
-  return ~crc >>> 0;
+  return crc;
 }
 
-function crcOfShort(bytes: Uint8Array, from: number, to: number): number {
+function byFour(crc: number, bytes: Uint8Array, from: number, to: number): number {
   const t = table;
-  let crc = -1;
   let at = from;
   for (; at + 4 <= to; at += 4) {
     crc = t[768 + ((crc ^ bytes[at]) & 0xff)] ^ t[512 + (((crc >>> 8) ^ bytes[at + 1]) & 0xff)] ^
       t[256 + (((crc >>> 16) ^ bytes[at + 2]) & 0xff)] ^ t[(crc >>> 24) ^ bytes[at + 3]];
   }
   for (; at < to; at += 1) crc = (crc >>> 8) ^ t[(crc ^ bytes[at]) & 0xff];
-  return ~crc >>> 0;
+  return crc;
 }
