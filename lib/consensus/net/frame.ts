@@ -3,6 +3,7 @@
  * out. DESIGN.md has the limits.
  */
 
+import { acquireBuffer, releaseBuffer } from "../../base/buffer_pool.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { type Packable, packShared } from "../../base/msgpack.ts";
@@ -22,35 +23,6 @@ function tooLarge(bytes: number, limit: number): TrilogError {
     `Cannot take frame: it has ${bytes} bytes, the limit is ${limit}`,
   );
 }
-
-const SMALLEST_BUFFER_BYTES = 64 * 1024;
-/** Unused buffers of the process that are kept for reuse, in bytes all together. */
-const POOLED_BYTES = 32 * 1024 * 1024;
-
-/**
- * Buffers that writes are done with. Fresh memory has to be cleared first, which costs more than
- * the encoding and halved the throughput; and a connection that says nothing holds none.
- */
-class BufferPool {
-  private readonly unused: Uint8Array[] = [];
-  private unusedBytes = 0;
-
-  /** One that is too small is dropped for a larger one: the pool grows with the load's bursts. */
-  acquire(bytes: number): Uint8Array {
-    const buffer = this.unused.pop();
-    this.unusedBytes -= buffer?.length ?? 0;
-    if (buffer !== undefined && buffer.length >= bytes) return buffer;
-    return new Uint8Array(Math.max(bytes, SMALLEST_BUFFER_BYTES));
-  }
-
-  release(buffer: Uint8Array): void {
-    if (this.unusedBytes + buffer.length > POOLED_BYTES) return;
-    this.unused.push(buffer);
-    this.unusedBytes += buffer.length;
-  }
-}
-
-const pool = new BufferPool();
 
 /** Joins frames into one buffer, so that many of them leave in one write. */
 export class FrameEncoder {
@@ -95,13 +67,13 @@ export class FrameEncoder {
 
   /** Takes back what `take` returned; those bytes must not be used any more. */
   recycle(taken: Uint8Array): void {
-    pool.release(new Uint8Array(taken.buffer as ArrayBuffer));
+    releaseBuffer(taken);
   }
 
   private grow(neededBytes: number): void {
-    const larger = pool.acquire(Math.max(neededBytes, this.buffer.length * 2));
+    const larger = acquireBuffer(Math.max(neededBytes, this.buffer.length * 2));
     larger.set(this.buffer.subarray(0, this.used));
-    if (this.buffer.length > 0) pool.release(this.buffer);
+    releaseBuffer(this.buffer);
     this.buffer = larger;
   }
 }

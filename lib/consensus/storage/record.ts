@@ -24,6 +24,7 @@
 
 import { crc32 } from "node:zlib";
 import { assert } from "../../base/assert.ts";
+import { acquireBytes } from "../../base/buffer_pool.ts";
 import { utf8, viewOf } from "../../base/bytes.ts";
 import { readOrCorrupt } from "./corrupt_file.ts";
 import type { ReadableFile } from "./disk.ts";
@@ -198,7 +199,7 @@ export function getUint64(view: DataView, at: number): number {
  * views into them, not copies.
  */
 export class RecordReader {
-  private window = new Uint8Array(0);
+  private window: Uint8Array = new Uint8Array(0);
   private view = viewOf(this.window);
   private start = 0;
 
@@ -276,7 +277,7 @@ export class RecordReader {
       position + length <= this.start + this.window.length;
     if (inside) return true;
     const wanted = Math.min(Math.max(length, this.windowBytes), this.limit - position);
-    const window = new Uint8Array(wanted);
+    const window = acquireBytes(wanted);
     const count = readOrCorrupt(this.file, this.name, position, window);
     this.window = count === wanted ? window : window.subarray(0, count);
     this.view = viewOf(this.window);

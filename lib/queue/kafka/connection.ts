@@ -4,6 +4,7 @@
  * those before them are answered, as in Kafka itself. So at most one large response is in memory.
  */
 
+import { releaseBuffer } from "../../base/buffer_pool.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -179,6 +180,7 @@ export class KafkaConnection {
       for (let rest = response; rest.length > 0;) {
         rest = rest.subarray(await socket.write(rest));
       }
+      releaseBuffer(response);
     } finally {
       note(0);
     }

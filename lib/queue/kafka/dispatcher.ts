@@ -3,6 +3,7 @@
  * versions that are offered to clients are those of the apis that have one.
  */
 
+import { releaseBuffer } from "../../base/buffer_pool.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
@@ -57,6 +58,8 @@ export interface RequestContext {
   /** What the client calls itself; null where it has no name. */
   readonly clientId: string | null;
   readonly peer: KafkaPeer;
+  /** Takes bytes that were read for this response alone: their buffers are used again after it. */
+  readonly spent?: Uint8Array[];
 }
 
 /**
@@ -131,8 +134,11 @@ export class Dispatcher {
   ): Promise<Uint8Array | null> {
     const { clientId, request } = readRequestBody(reader, name, header.version);
     const handler = this.handlers[name] as Handler<Name>;
-    const response = await handler(request, { version: header.version, clientId, peer });
-    return response === null ? null : writeResponse(name, header, response);
+    const spent: Uint8Array[] = [];
+    const response = await handler(request, { version: header.version, clientId, peer, spent });
+    const frame = response === null ? null : writeResponse(name, header, response);
+    spent.forEach(releaseBuffer);
+    return frame;
   }
 
   private apiVersions(errorCode: number): KafkaResponse<"ApiVersions"> {

@@ -91,7 +91,7 @@ async function open(
 
 function respond(
   { request, outcome }: Wanted,
-  { clientId, peer }: RequestContext,
+  { clientId, peer, spent }: RequestContext,
 ): PartitionResponse {
   const { partition: partitionIndex, fetchOffset } = request;
   if (typeof outcome === "number" || outcome.failure !== null) {
@@ -100,6 +100,7 @@ function respond(
   }
   const { partition: { startOffset, machine, replica, trace }, nextOffset, batches } = outcome;
   trace.fetched(fetchOffset, nextOffset, clientId ?? "", peer.host);
+  for (const batch of batches) spent?.push(batch);
   const { endOffset } = machine;
   return {
     partitionIndex,

@@ -4,6 +4,7 @@
  * length and count against the bytes that are there before it allocates by them.
  */
 
+import { acquireBytes } from "../../base/buffer_pool.ts";
 import { concatBytes, EMPTY_BYTES, textOf, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 
@@ -173,7 +174,7 @@ export class WireWriter {
   /** Everything written, as a frame: the first four bytes must have been left for its length. */
   finishFrame(): Uint8Array {
     const rest = this.bytes.subarray(this.restAt, this.length);
-    const frame = this.parts.length === 0 ? rest : concatBytes([...this.parts, rest]);
+    const frame = this.parts.length === 0 ? rest : concatBytes([...this.parts, rest], acquireBytes);
     viewOf(frame).setInt32(0, frame.length - FRAME_LENGTH_BYTES);
     return frame;
   }

@@ -7,12 +7,15 @@ import {
   field,
   readBatchHeader,
 } from "../../../lib/queue/batch/batch_header.ts";
+import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
+import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
 import { fetchHandler } from "../../../lib/queue/kafka/fetching.ts";
 import type { KafkaHost } from "../../../lib/queue/kafka/host.ts";
 import type { KafkaRequest } from "../../../lib/queue/kafka/messages/mod.ts";
 import { UnreadAnswers } from "../../../lib/queue/kafka/unread_answers.ts";
 import { PartitionWorld } from "../broker/partition_world.ts";
+import { withClient } from "./world.ts";
 
 /** Fetches the batches from an offset on, at most so many bytes. */
 function fetcherOf(world: PartitionWorld, most: number) {
@@ -57,4 +60,33 @@ Deno.test("clients that are answered together do not fill the memory with messag
   for (let round = 0; round < 50; round += 1) await Promise.resolve();
   assert(answered < 12, `${answered} answers of 4 MiB in one turn`);
   await Promise.all(answers);
+});
+
+withClient.test("answers that wait for their readers keep their bytes", async (client, world) => {
+  const values = [1, 2, 3, 4].map((byte) => new Uint8Array(900_000).fill(byte));
+  for (const value of values) {
+    const builder = new BatchBuilder();
+    builder.add(null, value, 0);
+    const topicData = [{ name: "g", partitionData: [{ index: 0, records: [builder.finish({})] }] }];
+    await client.ask("Produce", 7, { acks: -1, timeoutMs: 1_000, topicData });
+  }
+  await using readers = new AsyncDisposableStack();
+  const answers = [];
+  // Each buffer that is released serves the next fetch.
+  for (const fetchOffset of [0, 1, 2, 3, 0, 1, 2, 3]) {
+    const partitions = [{ partition: 0, fetchOffset, partitionMaxBytes: 1 }];
+    const request = {
+      maxWaitMs: 0,
+      minBytes: 1,
+      maxBytes: 1,
+      isolationLevel: 0,
+      topics: [{ topic: "g", partitions }],
+    };
+    answers.push(await readers.use(await world.client("b1")).send("Fetch", 11, request));
+  }
+  for (const [at, answer] of answers.entries()) {
+    const [{ records }] = (await answer()).responses[0].partitions;
+    const [{ value }] = recordsOf(records!);
+    assertEquals(crc32c(value!), crc32c(values[at % values.length]));
+  }
 });

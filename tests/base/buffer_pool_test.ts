@@ -1,0 +1,27 @@
+import { assert, assertEquals } from "@std/assert";
+import { acquireBytes, releaseBuffer } from "../../lib/base/buffer_pool.ts";
+
+const MIB = 1024 * 1024;
+
+Deno.test("a released buffer serves the next of about its length, and only one", () => {
+  const first = acquireBytes(5 * MIB - 10);
+  releaseBuffer(first.subarray(7, 9));
+  releaseBuffer(first);
+  const others = [acquireBytes(MIB), acquireBytes(5 * MIB), acquireBytes(5 * MIB)];
+  assertEquals(others.map(({ buffer }) => buffer === first.buffer), [false, true, false]);
+  assertEquals(others.map(({ length }) => length), [MIB, 5 * MIB, 5 * MIB]);
+});
+
+Deno.test("the pool takes no buffer that it has not given out", () => {
+  const own = new Uint8Array(6 * MIB);
+  releaseBuffer(own);
+  assert(acquireBytes(6 * MIB).buffer !== own.buffer);
+});
+
+Deno.test("the pool keeps 32 MiB at most, and the newest buffers", () => {
+  const before = Array.from({ length: 6 }, () => acquireBytes(8 * MIB));
+  before.forEach(releaseBuffer);
+  const after = new Set(before.map(() => acquireBytes(8 * MIB).buffer));
+  const kept = before.map(({ buffer }) => after.has(buffer));
+  assertEquals(kept, [false, false, true, true, true, true]);
+});
