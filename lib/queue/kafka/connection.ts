@@ -52,6 +52,8 @@ export class KafkaConnection {
   private readyBytes = 0;
   private roomMade: (() => void) | null = null;
   private idle: Timer | null = null;
+  /** When the last request was read. A timer for each would cost as much as a small request. */
+  private askedMs = 0;
 
   constructor(private readonly options: KafkaConnectionOptions) {
     this.reader = new FrameReader(options.socket, options.firstBytes, () => this.account());
@@ -78,8 +80,9 @@ export class KafkaConnection {
 
   private async readRequests(): Promise<void> {
     const { login } = this.options.peer;
+    this.watchIdleness(IDLE_MS);
     for (;;) {
-      this.watchIdleness();
+      this.askedMs = this.options.clock.monotonicMs();
       const length = await this.reader.nextLength();
       if (length === null) return;
       if (login.isMissing && length > limits.kafkaLoginBytes) {
@@ -186,10 +189,12 @@ export class KafkaConnection {
     }
   }
 
-  private watchIdleness(): void {
-    this.idle?.cancel();
-    this.idle = this.options.clock.after(IDLE_MS, () => {
-      if (this.waiting > 0) return this.watchIdleness();
+  private watchIdleness(afterMs: number): void {
+    const { clock } = this.options;
+    this.idle = clock.after(afterMs, () => {
+      const leftMs = this.askedMs + IDLE_MS - clock.monotonicMs();
+      if (leftMs > 0) return this.watchIdleness(Math.ceil(leftMs));
+      if (this.waiting > 0) return this.watchIdleness(IDLE_MS);
       this.over.reject(
         new TrilogError("connection_closed", "Cannot keep connection: the Kafka client is idle"),
       );
