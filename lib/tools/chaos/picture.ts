@@ -5,11 +5,11 @@
 
 import { counted, roundedDuration } from "../cli/units.ts";
 import { FAILURE_STYLE } from "../failure/style.ts";
-import { failureHtml } from "../failure/view.ts";
+import { escaped, failureHtml } from "../failure/view.ts";
 import { SHARED_FILES } from "../web/files.ts";
 import style from "./picture.css" with { type: "text" };
 import type { FaultSpan, RunReport } from "./report.ts";
-import { drawing, escaped } from "./run_drawing.ts";
+import { drawing } from "./run_drawing.ts";
 
 /** `command`: what was typed, to repeat the run. */
 export function pictureOf(runs: readonly RunReport[], command: string): string {

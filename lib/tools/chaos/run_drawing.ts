@@ -2,6 +2,7 @@
 
 import type { Operation } from "../check/history.ts";
 import { groupedNumber, roundedDuration } from "../cli/units.ts";
+import { escaped } from "../failure/view.ts";
 import type { RunReport } from "./report.ts";
 
 const WIDTH = 1_000;
@@ -142,9 +143,4 @@ function rect(kind: string, from: number, y: number, until: number, height: numb
 
 function round(value: number): number {
   return Math.round(value * 10) / 10;
-}
-
-/** Text inside an element or a quoted attribute. */
-export function escaped(text: string): string {
-  return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll('"', "&quot;");
 }

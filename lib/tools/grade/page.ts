@@ -1,6 +1,7 @@
 /** One page of submissions by scenarios; a red cell leads to the run that failed. */
 
 import { counted } from "../cli/units.ts";
+import { escaped } from "../failure/view.ts";
 import { type Graded, type Mark, passedOf } from "./results.ts";
 
 /** `style`: the sheet that all pages share. */
@@ -53,10 +54,6 @@ function cellOf({ name, passed, message, where, page, failed, seeds }: Mark): st
     ? "✗"
     : `<a href="${escaped(link)}" aria-label="${escaped(reason)}">✗</a>`;
   return `<td class="failed" title="${escaped(reason)}">${cross}</td>`;
-}
-
-function escaped(text: string): string {
-  return text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
 }
 
 const STYLE = `

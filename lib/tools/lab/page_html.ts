@@ -1,5 +1,6 @@
 /** Puts the page together: one file of HTML that loads nothing. */
 
+import { escaped } from "../failure/view.ts";
 import type { Recording } from "./engine/recording.ts";
 
 export interface PageParts {
@@ -63,8 +64,4 @@ function dataBlock(recording: Recording): string {
 async function sourceHash(text: string): Promise<string> {
   const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
   return `sha256-${new Uint8Array(digest).toBase64()}`;
-}
-
-function escaped(text: string): string {
-  return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll('"', "&quot;");
 }

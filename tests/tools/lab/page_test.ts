@@ -14,7 +14,7 @@ Deno.test("the page's policy allows its own script and style, and no connection"
   const page = await pageHtml({ script: "1 < 2; '</script>'", style: "p{}", licences: "<MIT>" });
   assertMatch(page, /default-src 'none'; script-src 'sha256-[\w+/=]+'; style-src 'sha256-/);
   assertEquals(page.match(/<\/script>/g)?.length, 1, "the script ends where it is to end");
-  assert(page.includes("&lt;MIT>"));
+  assert(page.includes("&lt;MIT&gt;"));
 });
 
 Deno.test("the page has one place in the program", () => {

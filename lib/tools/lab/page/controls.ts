@@ -44,8 +44,8 @@ export function RunForm(
     <form class="run" onSubmit=${(event: PageEvent) => event.preventDefault()}>
       <label class="always">Lesson <select value=${plan.lesson ?? ""} onChange=${learn}>
         <option value="">free play</option>
-        ${Object.entries(LESSONS).map(([name, { title }]) =>
-          html`<option value=${name}>${title}</option>`
+        ${Object.entries(LESSONS).map(([name, { title, summary }]) =>
+          html`<option value=${name} title=${summary}>${title}</option>`
         )}
       </select></label>
       <label>System <select value=${plan.system} onChange=${change("system", (text) => text)}>
