@@ -404,4 +404,12 @@ export const queueMutants: readonly Mutant[] = [
     killers: ["tests/queue/work_groups/coordinator_test.ts"],
     seeds: [{ system: "cluster", first: 400, count: 100 }],
   },
+  {
+    name: "answer-released-before-it-is-written",
+    file: "lib/queue/kafka/connection.ts",
+    find: "note(response.length);",
+    put: "note(response.length); releaseBuffer(response);",
+    breaks: "A slow Kafka consumer gets bytes of another one's answer.",
+    killers: ["tests/queue/kafka/fetching_test.ts"],
+  },
 ];
