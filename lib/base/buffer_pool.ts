@@ -17,11 +17,15 @@ let unusedBytes = 0;
 /** So many bytes, with any content, in a buffer that is not much larger. */
 export function acquireBytes(length: number): Uint8Array {
   if (length < SMALLEST_BYTES) return new Uint8Array(length);
-  return acquireBuffer(length, rounded(length)).subarray(0, length);
+  return acquireBuffer(length, 1).subarray(0, length);
 }
 
-/** A whole buffer with any content. */
-export function acquireBuffer(leastBytes: number, mostBytes: number = Infinity): Uint8Array {
+/**
+ * A whole buffer with any content, at most about `mostTimes` as large as needed: a slow reader keeps all
+ * of it.
+ */
+export function acquireBuffer(leastBytes: number, mostTimes: number): Uint8Array {
+  const mostBytes = rounded(leastBytes) * mostTimes;
   const at = unused.findLastIndex(({ byteLength: size }) =>
     size >= leastBytes && size <= mostBytes
   );

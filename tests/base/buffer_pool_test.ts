@@ -1,5 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { acquireBytes, releaseBuffer } from "../../lib/base/buffer_pool.ts";
+import { FrameEncoder } from "../../lib/consensus/net/frame.ts";
 
 const MIB = 1024 * 1024;
 
@@ -24,4 +25,11 @@ Deno.test("the pool keeps 32 MiB at most, and the newest buffers", () => {
   const after = new Set(before.map(() => acquireBytes(8 * MIB).buffer));
   const kept = before.map(({ buffer }) => after.has(buffer));
   assertEquals(kept, [false, false, true, true, true, true]);
+});
+
+Deno.test("a small frame does not keep a large buffer", () => {
+  releaseBuffer(acquireBytes(7 * MIB));
+  const encoder = new FrameEncoder(MIB);
+  encoder.append([1]);
+  assert(encoder.take().buffer.byteLength <= MIB / 4);
 });

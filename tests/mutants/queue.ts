@@ -416,7 +416,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "answer-released-before-it-is-written",
     file: "lib/queue/kafka/connection.ts",
-    find: "note(response.length);",
+    find: "note(response.buffer.byteLength);",
     put: "note(response.length); releaseBuffer(response);",
     breaks: "A slow Kafka consumer gets bytes of another one's answer.",
     killers: ["tests/queue/kafka/fetching_test.ts"],

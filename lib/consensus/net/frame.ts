@@ -24,6 +24,9 @@ function tooLarge(bytes: number, limit: number): TrilogError {
   );
 }
 
+/** A buffer may be so many times as large as its first frames: more of them follow. */
+const ROOM_TIMES = 4;
+
 /** Joins frames into one buffer, so that many of them leave in one write. */
 export class FrameEncoder {
   private buffer: Uint8Array = EMPTY_BYTES;
@@ -71,7 +74,7 @@ export class FrameEncoder {
   }
 
   private grow(neededBytes: number): void {
-    const larger = acquireBuffer(Math.max(neededBytes, this.buffer.length * 2));
+    const larger = acquireBuffer(Math.max(neededBytes, this.buffer.length * 2), ROOM_TIMES);
     larger.set(this.buffer.subarray(0, this.used));
     releaseBuffer(this.buffer);
     this.buffer = larger;

@@ -79,7 +79,7 @@ function overlaid(file: DiskFile, parts: readonly Part[]): DiskFile {
   overlaid.size = () => Math.max(file.size(), end);
   overlaid.readAt = (position, into) => {
     const count = Math.min(into.length, Math.max(0, overlaid.size() - position));
-    file.readAt(position, into.subarray(0, count));
+    into.fill(0, file.readAt(position, into.subarray(0, count)), count);
     for (const part of parts) {
       const from = Math.max(position, part.position);
       const to = Math.min(position + count, part.position + part.length);

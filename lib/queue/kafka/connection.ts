@@ -178,7 +178,7 @@ export class KafkaConnection {
       this.unreadBytes = bytes;
       this.account();
     };
-    note(response.length);
+    note(response.buffer.byteLength);
     try {
       for (let rest = response; rest.length > 0;) {
         rest = rest.subarray(await socket.write(rest));

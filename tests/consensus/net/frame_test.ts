@@ -133,7 +133,7 @@ Deno.test("a buffer handed out is not written again until it is given back", () 
   const first = encoder.take();
   const copy = first.slice();
   encoder.append("second");
-  encoder.append(new Uint8Array(300_000));
+  encoder.append(new Uint8Array(200_000));
   const second = encoder.take();
   assertEquals(first, copy);
   assert(first.buffer !== second.buffer);

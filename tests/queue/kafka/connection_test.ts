@@ -123,8 +123,8 @@ Deno.test("batches do not wait because of those that came in earlier turns", asy
 Deno.test("batches that are stored for a client do not count as what it holds", async () => {
   const { begun, heldBytes } = connect(10, { answers: 1 });
   await new Promise((resolve) => setTimeout(resolve, 5));
-  // Its one answer has a length, a number, no topic, and the time of a throttle.
-  assertEquals([begun(), heldBytes()], [10, 16], "many clients are answered in the same turn");
+  // Its one answer lies in a writer's first buffer.
+  assertEquals([begun(), heldBytes()], [10, 512], "many clients are answered in the same turn");
 });
 
 Deno.test("attack: Kafka clients that do not read one answer have the broker keep all their batches", async () => {
