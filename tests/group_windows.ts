@@ -8,7 +8,6 @@ const POSITIONS = "queue/consumer_groups/positions_in_homes_test.ts";
 const BROKERS = "queue/broker/positions_test.ts";
 const TRANSACTIONS = "queue/transactions/coordinator_test.ts";
 const COORDINATOR = "queue/work_groups/coordinator_test.ts";
-const EARLY = "queue/work_groups/early_takes_test.ts";
 const WORK = "queue/work_groups/work_windows_test.ts";
 
 const CROSSES = "a request that crosses the level's rise";
@@ -77,9 +76,6 @@ export const GROUP_WINDOWS: readonly TestedList[] = [
       ["the leader sleeps", WORK, "a leader's own sleep ends no lease"],
       ["an entry gets lost", COORDINATOR, "every job is finished, none has two workers"],
       ["an answer to a worker", WORK, "jobs of an answer that never came"],
-      ["an early take is not used", EARLY, "an early take without a message, or without a worker"],
-      ["its leader changes", EARLY, "the next leader gives an early take back"],
-      ["it lapses without a message", EARLY, "an early take that lapses without a message"],
       ["a crash between", WORK, "a dead letter whose end is not noted"],
       ["a dead letter is refused", WORK, "a dead job that cannot be copied stays"],
       ["retention passes", WORK, "what retention has taken is counted as lost"],

@@ -396,15 +396,6 @@ export const queueMutants: readonly Mutant[] = [
     seeds: [{ system: "cluster", first: 400, count: 100 }],
   },
   {
-    name: "early-take-passed-over",
-    file: "lib/queue/groups/lane_supply.ts",
-    find: "to: Math.max(from, endOf(part))",
-    put: "to: Math.max(from + 1, endOf(part))",
-    breaks:
-      "A job that was taken before its message came is finished without it: the message is skipped.",
-    killers: ["tests/queue/work_groups/early_takes_test.ts"],
-  },
-  {
     name: "keys-forgotten-by-a-new-leader",
     file: "lib/queue/groups/lane_supply.ts",
     find: "this.learnedTo = ordered ? table.first : this.learnTo;",

@@ -79,8 +79,6 @@ export class Replica {
   private readonly writes: WriteQueue;
   private readonly stamps: Stamps;
   private readonly listeners = new Set<AppliedListener>();
-  /** Each gets the entries that are new in the log, before they are durable or committed. */
-  readonly logListeners = new Set<(entries: readonly Entry[]) => void>();
   private readonly logger: Logger;
   private readonly rejoinFence: LogId | undefined;
   private readonly observer: ReplicaObserver | undefined;
@@ -395,9 +393,6 @@ export class Replica {
     this.write(ready);
     if (!this.writes.adopting) this.apply(ready.committed);
     else if (ready.committed.length > 0) this.committedAfterSnapshot = ready.committed;
-    if (ready.entries.length > 0) {
-      for (const listener of this.logListeners) listener(ready.entries);
-    }
     this.fetches.take(ready.fetches);
     for (const to of ready.snapshotsToSend) this.context.startSnapshotTransfer(this, to);
   }

@@ -150,8 +150,7 @@ export class Broker {
     const { managers } = queue;
     const home = (groupId: string, epoch: number) => this.hosted(groupId, epoch, true);
     const homes = () => Array.from({ length: HOMES }, (_, at) => this.served(HOMES_TOPIC, at));
-    const here = (groupId: string) => hosting.get(groupId)?.partition ?? null;
-    this.homes = new Homes({ clock, logger, access, queue, homes, home, here, rpc });
+    this.homes = new Homes({ clock, logger, access, queue, homes, home, rpc });
     this.positions = new Positions(queue, () => this.level);
     this.users = options.access !== undefined
       ? null

@@ -69,8 +69,6 @@ export interface HomesOptions {
   readonly homes: () => Iterable<ServedPartition | undefined>;
   /** The home that a request names; throws `unknown_group`. */
   readonly home: (groupId: string, epoch: number) => ServedPartition;
-  /** A partition's replica in this broker, if there is one. */
-  readonly here: (groupId: string) => ServedPartition | null;
 }
 
 const REQUEST_MS = 5_000;
@@ -399,7 +397,7 @@ export class Homes {
     const { replica } = home;
     return new Coordinator({
       ...this.contextOf(home, term),
-      messages: new QueueMessages(this.options.queue, this.options.here),
+      messages: new QueueMessages(this.options.queue),
       barrier: () => replica.mayAnswerAlone ? Promise.resolve() : replica.readBarrier(),
       propose: async (command) => {
         const { id, answer } = await replica.propose(command);

@@ -11,7 +11,6 @@ import type { Place } from "../protocol/mod.ts";
 import type { Part } from "../groups/lane_supply.ts";
 import type { Lane } from "../groups/machine.ts";
 import type { Messages } from "../groups/messages.ts";
-import type { ServedPartition } from "./served_partition.ts";
 
 /** Bytes that are read of a partition at a time. */
 const READ_BYTES = 256 * 1024;
@@ -20,11 +19,7 @@ const READ_WAIT_MS = 1_000;
 const REQUEST_MS = 5_000;
 
 export class QueueMessages implements Messages {
-  /** `here`: a partition's replica in this broker, if there is one. */
-  constructor(
-    private readonly queue: Client,
-    private readonly here: (groupId: string) => ServedPartition | null,
-  ) {}
+  constructor(private readonly queue: Client) {}
 
   async partitions(topic: string): Promise<Place[]> {
     const { partitions } = await this.queue.topic(topic);
@@ -35,10 +30,9 @@ export class QueueMessages implements Messages {
     return this.queue.offset(topic, partition, at);
   }
 
-  async read(place: Place, offset: number, onComing?: () => void): Promise<Part> {
+  async read(place: Place, offset: number): Promise<Part> {
     const bounds = () => ({ deadlineMs: REQUEST_MS, pin: { groupId: place.groupId } });
     const reads = new PartitionReads(this.queue, place, bounds);
-    const unwatch = onComing && this.here(place.groupId)?.onComing(offset, onComing);
     try {
       const fetched = await reads.fetch(offset, READ_BYTES, { maxWaitMs: READ_WAIT_MS });
       const records = recordsFrom(fetched, offset);
@@ -54,8 +48,6 @@ export class QueueMessages implements Messages {
       const startOffset = await this.offset(place, "earliest");
       if (startOffset <= offset) throw thrown;
       return await this.read(place, startOffset);
-    } finally {
-      unwatch?.();
     }
   }
 

@@ -13,7 +13,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/keyed_mutex.ts";
 import { TurnBudget } from "../../base/turn_budget.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
-import type { Entry, LogId } from "../../consensus/raft/types.ts";
+import type { LogId } from "../../consensus/raft/types.ts";
 import type { GroupMachine } from "../groups/machine.ts";
 import type { PartitionMachine } from "../partition/machine.ts";
 import type { HostingNotes } from "./hosting_notes.ts";
@@ -133,20 +133,6 @@ export class ServedPartition implements PartitionIdentity {
   /** Resolves when an entry has made `isThere` true, at {@link wakeAll}, or after `longestMs`. */
   waitUntil(isThere: () => boolean, longestMs: number, signal: AbortSignal): Promise<void> {
     return this.changes.wait(isThere, longestMs, signal);
-  }
-
-  /**
-   * Calls `listener` when the log here gets a message that will have `offset`, if it is committed. The
-   * returned function ends that.
-   */
-  onComing(offset: number, listener: () => void): () => void {
-    const { machine, replica } = this;
-    const look = ([{ index, data, timeMs }, ...more]: readonly Entry[]) => {
-      const isNext = index === replica.appliedIndex + 1 && offset === machine.endOffset;
-      if (isNext && more.length === 0 && machine.addsOneMessage(data, timeMs)) listener();
-    };
-    replica.logListeners.add(look);
-    return () => replica.logListeners.delete(look);
   }
 
   /** The replica is closed, or about to be deleted: clients are to ask another broker. */

@@ -15,7 +15,6 @@ import { FULL_TABLE, type WorkAnswer, type WorkJob, type WorkRequest } from "../
 import type { ChangeKind } from "./changes.ts";
 import { encodeCommand, type HomeCommand } from "./commands.ts";
 import { DeadLetters } from "./dead_letters.ts";
-import { EarlyTakes } from "./early_takes.ts";
 import { Enrolment } from "./enrolment.ts";
 import { HandOuts } from "./hand_outs.ts";
 import { LaneChanges } from "./lane_changes.ts";
@@ -95,9 +94,6 @@ export class Coordinator {
   private stopped = false;
   /** The last turn had many requests. */
   private isCrowded = false;
-  private readonly early: EarlyTakes;
-  /** By lane, the offset of a message that is about to be committed; for the next turn. */
-  private readonly coming = new Map<Lane, number>();
   private readonly lapses: Lapses;
   private readonly enrolment: Enrolment;
   private turnCount = 0;
@@ -105,9 +101,7 @@ export class Coordinator {
 
   constructor(private readonly options: CoordinatorOptions) {
     const { clock, machine, messages, logger } = options;
-    const early = this.early = new EarlyTakes({ ...options, isOver: () => this.stopped });
-    const { workers } = this;
-    this.lapses = new Lapses({ ...options, workers, early, lookEveryMs: LOOK_EVERY_MS });
+    this.lapses = new Lapses({ ...options, workers: this.workers, lookEveryMs: LOOK_EVERY_MS });
     this.enrolment = new Enrolment({
       ...options,
       run: (command) => this.run(command),
@@ -263,7 +257,6 @@ export class Coordinator {
       this.returnLost(ask, changes);
     }
     this.lapses.collect(changes);
-    this.early.collect(changes);
     this.waiting.push(...asks.filter(({ request }) => request.room > 0));
     const nowMs = this.options.stampMs();
     // Hundreds may wait for what one message brings.
@@ -273,7 +266,6 @@ export class Coordinator {
       this.handOut(ask, nowMs, changes);
       if (ask.jobs.length === 0) empty.add(ask.wants);
     }
-    this.coming.clear();
     try {
       const index = changes.isEmpty ? 0 : await this.run({ kind: "work", lanes: changes.encode() });
       // Without an entry nothing has shown that this is the leader still, whose word on leases counts.
@@ -330,35 +322,15 @@ export class Coordinator {
     for (const lane of order) {
       const supply = this.supplyOf(group, lane);
       while (jobs.length < room && (jobs.length === 0 || ask.bytes < roomBytes)) {
-        const job = this.nextJob(lane, supply, nowMs, changes);
-        if (job === null) break;
-        ask.bytes += (job.value?.length ?? 0) + (job.key?.length ?? 0);
-        jobs.push(job);
+        const record = supply.take(nowMs, (kind, from, to, untilMs = 0) => {
+          changes.note(lane.number, kind, from, to, { untilMs });
+        });
+        if (record === null) break;
+        ask.bytes += (record.value?.length ?? 0) + (record.key?.length ?? 0);
+        jobs.push(jobOf(lane, record));
       }
-      const isAwaited = jobs.length === 0 && supply.awaits(this.coming.get(lane));
-      if (isAwaited && this.coming.delete(lane)) this.early.take(lane, changes);
       supply.fill(nowMs);
     }
-  }
-
-  /** Its delivery is 0, unless it was taken early. */
-  private nextJob(lane: Lane, supply: LaneSupply, nowMs: number, changes: LaneChanges) {
-    let delivery = 0;
-    const record = supply.take(nowMs, (kind, from, to, untilMs = 0) => {
-      const early = this.early.use(lane, from);
-      if (early !== null && kind === "take") return void (delivery = early);
-      if (early !== null) changes.note(lane.number, "release", from, from + 1, { delivery: early });
-      changes.note(lane.number, kind, from, to, { untilMs });
-    });
-    return record && jobOf(lane, record, delivery);
-  }
-
-  /** The turn begins at once, so that its entry shares the message's sync. */
-  private expect(lane: Lane, offset: number): void {
-    if (this.waiting.length === 0) return;
-    this.coming.set(lane, offset);
-    this.isWanted = true;
-    void this.turn();
   }
 
   private supplyOf({ settings: { ordered } }: WorkGroup, lane: Lane): LaneSupply {
@@ -367,7 +339,7 @@ export class Coordinator {
     const supply = new LaneSupply({
       table: lane.table,
       ordered,
-      read: (offset) => this.options.messages.read(lane, offset, () => this.expect(lane, offset)),
+      read: (offset) => this.options.messages.read(lane, offset),
       onNews: () => this.waiting.length > 0 && this.schedule(),
       onFailed: (thrown) => this.unread(lane, thrown),
       onFull: () => {
@@ -417,10 +389,9 @@ export class Coordinator {
       const tables = new Map([...lanes].map(({ number, table }) => [number, table]));
       const given = ask.jobs.splice(0).flatMap((job) => {
         const known = tables.get(job.lane)?.at(job.offset);
-        const delivery = job.delivery || index;
         // An entry that had got lost may have handed it out before this one.
-        if (known?.state !== "taken" || known.mark !== delivery) return [];
-        return [{ ...job, delivery, attempt: known.tries }];
+        if (known?.state !== "taken" || known.mark !== index) return [];
+        return [{ ...job, delivery: index, attempt: known.tries }];
       });
       for (const job of given) this.workers.gives(ask.worker, job, nowMs, ask.request.turn);
       for (const job of given) this.handOuts.note(job, ask.worker, wallMs);
@@ -449,7 +420,6 @@ export class Coordinator {
   private failed(asks: readonly Ask[], thrown: unknown): void {
     this.supplies.clear();
     this.lapses.entryLost();
-    this.early.examineAll();
     const concerned = new Set([...asks, ...this.waiting]);
     this.waiting = [];
     for (const { reject } of concerned) reject(thrown);
@@ -466,7 +436,7 @@ export class Coordinator {
     const isOver = this.waiting.some(({ endMs }) => endMs <= nowMs);
     const isDue = this.waiting.length > 0 &&
       [...this.supplies.values()].some(({ dueMs }) => dueMs !== null && dueMs <= stampMs);
-    if (this.lapses.look() || this.early.isDue || isOver || isDue) this.schedule();
+    if (this.lapses.look() || isOver || isDue) this.schedule();
   }
 }
 

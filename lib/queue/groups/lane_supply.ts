@@ -92,9 +92,7 @@ export class LaneSupply {
 
   constructor(private readonly options: SupplyOptions) {
     const { table, ordered } = options;
-    this.next = table.next;
-    // The last job may have been taken early, and its message be still to come.
-    this.nextRead = Math.max(table.first, table.next - 1);
+    this.nextRead = this.next = table.next;
     this.keys = ordered ? new KeyOrder() : null;
     this.learnTo = table.next;
     this.learnedTo = ordered ? table.first : this.learnTo;
@@ -118,22 +116,14 @@ export class LaneSupply {
     return this.takeFresh(nowMs, note);
   }
 
-  /** Whether the job at `offset` is the next one, and may be taken before its message is read. */
-  awaits(offset: number | undefined): boolean {
-    const { table } = this.options;
-    return offset === this.next && offset === table.next && !table.isFull;
-  }
-
   private takeFresh(nowMs: number, note: Note): BatchRecord | null {
     for (let record = this.fresh.shift(); record !== undefined; record = this.fresh.shift()) {
       const { offset } = record;
-      if (offset < this.next) {
-        this.learnKey(record);
-        continue;
-      }
       this.passOver(offset, note);
       this.next = offset + 1;
-      if (this.mayGo(record, nowMs, note)) return record;
+      const pauseMs = timeIn(record, NOT_BEFORE_HEADER) - nowMs;
+      if (pauseMs > 0) note("defer", offset, offset + 1, later(nowMs, pauseMs));
+      else if (this.mayGo(record, nowMs, note)) return record;
     }
     // Retention may have left no message behind those that it took.
     this.passOver(this.startOffset, note);
@@ -151,11 +141,6 @@ export class LaneSupply {
   private mayGo(record: BatchRecord, nowMs: number, note: Note): boolean {
     const { offset, key } = record;
     this.named.add(offset);
-    const pauseMs = timeIn(record, NOT_BEFORE_HEADER) - nowMs;
-    if (pauseMs > 0) {
-      note("defer", offset, offset + 1, later(nowMs, pauseMs));
-      return false;
-    }
     if ((timeIn(record, EXPIRES_HEADER) || Infinity) <= nowMs) {
       note("finish", offset, offset + 1);
       return false;
@@ -178,8 +163,7 @@ export class LaneSupply {
     const waits = kind === "retry" || kind === "release" || kind === "revive" ||
       // Else the job waits for another one of its key.
       (kind === "defer" && untilMs > 0);
-    // An early take that was given back goes the way of a new job.
-    if (waits && from < this.next) this.due.push({ untilMs, from, to: Math.min(to, this.next) });
+    if (waits) this.due.push({ untilMs, from, to });
     if (waits || kind === "take" || kind === "defer" || this.keys === null) return;
     for (const freed of this.keys.leave(from, to)) {
       this.due.push({ untilMs: 0, from: freed, to: freed + 1 });
@@ -253,12 +237,8 @@ export class LaneSupply {
   private async loadFrom(from: number): Promise<Loaded> {
     const part = await this.options.read(from);
     const records = new Map(part.records.map((record) => [record.offset, record]));
-    return this.loaded = {
-      from,
-      to: Math.max(from, endOf(part)),
-      startOffset: part.startOffset,
-      records,
-    };
+    const to = Math.max(from + 1, endOf(part));
+    return this.loaded = { from, to, startOffset: part.startOffset, records };
   }
 
   /** As far as the read goes; the rest stays due. */
@@ -271,23 +251,20 @@ export class LaneSupply {
         else this.missing.push({ offset, kind: offset < startOffset ? "lose" : "pass" });
       }
     }
-    // Where the message is still to come, other due jobs go first.
-    const untilMs = to > due.from ? due.untilMs : nowMs;
-    if (to < due.to) this.due.push({ untilMs, from: to, to: due.to });
+    if (to < due.to) this.due.push({ ...due, from: to });
   }
 
   private async learnKeys(): Promise<void> {
-    const part = await this.options.read(this.learnedTo);
-    for (const record of part.records) this.learnKey(record);
+    const { table, read } = this.options;
+    const part = await read(this.learnedTo);
+    for (const record of part.records) {
+      const { state, tries } = table.at(record.offset) ?? {};
+      // A message that its producer has put off holds up no other before its first try.
+      const isPutOff = tries === 0 && timeIn(record, NOT_BEFORE_HEADER) > 0;
+      const isOpen = state === "taken" || (state === "waiting" && !isPutOff);
+      if (isOpen) this.keys!.enter(record.offset, record.key);
+    }
     this.learnedTo = Math.max(this.learnedTo + 1, endOf(part));
-  }
-
-  private learnKey(record: BatchRecord): void {
-    const { state, tries } = this.options.table.at(record.offset) ?? {};
-    // A message that its producer has put off holds up no other before its first try.
-    const isPutOff = tries === 0 && timeIn(record, NOT_BEFORE_HEADER) > 0;
-    const isOpen = state === "taken" || (state === "waiting" && !isPutOff);
-    if (isOpen) this.keys?.enter(record.offset, record.key);
   }
 }
 

@@ -5,7 +5,6 @@
 
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
-import type { EarlyTakes } from "./early_takes.ts";
 import type { LaneChanges } from "./lane_changes.ts";
 import type { GroupMachine, WorkGroup } from "./machine.ts";
 import { fateOf } from "./work_rules.ts";
@@ -16,7 +15,6 @@ export interface LapsesOptions {
   readonly logger: Logger;
   readonly machine: GroupMachine;
   readonly workers: Workers;
-  readonly early: EarlyTakes;
   readonly stampMs: () => number;
   /** How often {@link Lapses.look} is called. */
   readonly lookEveryMs: number;
@@ -103,15 +101,13 @@ export class Lapses {
   private collectOrphans(group: WorkGroup, nowMs: number, changes: LaneChanges): void {
     if (nowMs - this.orphansSinceMs(group) <= group.settings.leaseMs) return;
     this.orphans.set(group.name, null);
-    const { workers, early } = this.options;
-    for (const lane of group.lanes.values()) {
-      const { number, table } = lane;
+    for (const { number: lane, table } of group.lanes.values()) {
       if (table.count("taken") === 0) continue;
       for (const { from, to, state } of table.list()) {
         if (state !== "taken") continue;
         for (let offset = from; offset < to; offset += 1) {
-          const isHeld = workers.isHeld({ lane: number, offset }) || early.has(lane, offset);
-          if (!isHeld) this.giveBack(group, number, offset, changes);
+          const isHeld = this.options.workers.isHeld({ lane, offset });
+          if (!isHeld) this.giveBack(group, lane, offset, changes);
         }
       }
     }

@@ -9,8 +9,7 @@ export interface Messages {
   /** The partitions of a topic; rejects with `no_such_topic`. */
   partitions(topic: string): Promise<readonly Place[]>;
   offset(place: Place, at: "earliest" | "latest"): Promise<number>;
-  /** `onComing` may be called meanwhile: a message for `offset` is about to be committed. */
-  read(place: Place, offset: number, onComing?: () => void): Promise<Part>;
+  read(place: Place, offset: number): Promise<Part>;
   /** Sends a copy of a dead job; to send it again changes nothing. */
   bury(place: Place, lane: Lane, record: BatchRecord, tries: number): Promise<void>;
 }

@@ -31,11 +31,10 @@ export class Worker {
   ) {}
 }
 
-/** What a worker gets; its attempt, and a delivery of 0, are filled in when the entry is committed. */
-export function jobOf(from: Lane, record: BatchRecord, delivery: number): WorkJob {
-  const { number: lane, topic, partition } = from;
+/** What a worker gets; the delivery and its number are known when the entry is committed. */
+export function jobOf({ number: lane, topic, partition }: Lane, record: BatchRecord): WorkJob {
   const { offset, timestampMs, key, value, headers } = record;
-  const place = { lane, topic, partition, offset, delivery, attempt: 0 };
+  const place = { lane, topic, partition, offset, delivery: 0, attempt: 0 };
   return { ...place, timestampMs, key, value, headers };
 }
 

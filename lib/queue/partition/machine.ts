@@ -300,20 +300,6 @@ export class PartitionMachine implements StateMachine {
     if (header.producerId !== NO_PRODUCER) this.senderTable(header).requireRoom(header, timeMs);
   }
 
-  /** Whether an entry would add one message that readers see at once, if it were applied now. */
-  addsOneMessage(data: Uint8Array, timeMs: number): boolean {
-    try {
-      if (!isBatch(data) || this.stableOffset < this.endOffset) return false;
-      const header = readBatchHeader(data);
-      if (header.count !== 1 || header.isTransactional) return false;
-      return header.producerId === NO_PRODUCER ||
-        this.senderTable(header).check(header, timeMs) === null;
-    } catch (thrown) {
-      if (thrown instanceof TrilogError) return false;
-      throw thrown;
-    }
-  }
-
   private senderTable({ producerId }: BatchHeader): ProducerTable | RequestTable {
     return producerId >= ONE_BATCH_PRODUCERS_FROM ? this.requests : this.producers;
   }

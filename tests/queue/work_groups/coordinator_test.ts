@@ -221,11 +221,7 @@ async function turmoil(seed: number, ordered: boolean): Promise<void> {
   };
   const total = 150;
   for (let at = 0; at < total; at += 1) {
-    const atMs = random.below(5_000);
-    // Some come too late for their early takes.
-    world.clock.after(atMs, () => world.announce(at % 2));
-    const commitMs = random.pick([1, 1, 1, 300]);
-    world.clock.after(atMs + commitMs, () => world.produce(at % 2, keys[random.below(4)]));
+    world.clock.after(random.below(5_000), () => world.produce(at % 2, keys[random.below(4)]));
   }
   for (let step = 0; step < 100; step += 1) {
     while (workers.size < 4) hire();

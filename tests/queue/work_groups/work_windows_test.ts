@@ -186,8 +186,7 @@ Deno.test("a full table takes no new job and says why, until some are finished",
     const change = { kind: "defer", from, to: from + 1, delivery: 0 } as const;
     table.apply({ ...change, untilMs: 1e9 + from % 2 }, { index: 1, timeMs: 0 });
   }
-  world.topic[0].length = table.next - 1;
-  world.produce(0);
+  world.topic[0].length = table.next;
   world.produce(0);
   assertEquals(await ask(world, "a", { ...TAKE, turn: 2 }), []);
   assertEquals(world.warnings.map((text) => text.slice(0, 38)), [

@@ -52,10 +52,6 @@ export class WorkWorld {
   readonly warnings: string[] = [];
   /** Reads that fail from now on. */
   unread = 0;
-  /** The partitions have no leader that says where they end. */
-  hasNoEnd = false;
-  /** By partition, the last read that wants to hear of a message before it is committed. */
-  private readonly watches = new Map<number, { offset: number; onComing: () => void }>();
 
   constructor(readonly settings: Partial<WorkSettings> = {}, partitions = 1) {
     for (let at = 0; at < partitions; at += 1) this.topic.push([]);
@@ -106,15 +102,8 @@ export class WorkWorld {
               this.topic.map((_, partition) => ({ topic, partition, groupId: `p/1/${partition}` })),
             ),
         offset: ({ partition }, at) =>
-          this.hasNoEnd
-            ? Promise.reject(new TrilogError("unavailable", "Cannot ask: test"))
-            : Promise.resolve(at === "latest" ? this.topic[partition].length : this.startOffset),
-        read: ({ partition }, offset, onComing) => {
-          if (onComing && offset === this.topic[partition].length) {
-            this.watches.set(partition, { offset, onComing });
-          }
-          return this.read(partition, offset);
-        },
+          Promise.resolve(at === "latest" ? this.topic[partition].length : this.startOffset),
+        read: ({ partition }, offset) => this.read(partition, offset),
         bury: ({ partition }, { group }, { offset }) => {
           if (this.refuses(group, offset)) {
             return Promise.reject(new TrilogError("message_too_large", "Cannot copy: test"));
@@ -143,12 +132,6 @@ export class WorkWorld {
       };
       this.clock.after(1, () => look(10));
     });
-  }
-
-  /** A log has a message, which is committed by {@link produce}, or never. */
-  announce(partition: number): void {
-    const watch = this.watches.get(partition);
-    if (watch?.offset === this.topic[partition].length) watch.onComing();
   }
 
   produce(
