@@ -20,3 +20,14 @@ Deno.test("every mutant changes something, has a name of its own, and names kill
     .filter((path) => !existsSync(join(ROOT, path)));
   assertEquals(missing, []);
 });
+
+Deno.test("no mutant names a member that its file lacks: it would die of a TypeError", () => {
+  const unknown = MUTANTS.flatMap(({ name, file, put }) => {
+    const text = Deno.readTextFileSync(join(ROOT, file));
+    const isThere = (member: string) =>
+      new RegExp(`this\\.${member}\\b|^  (\\w+ )*${member}\\b`, "m").test(text);
+    const read = [...put.matchAll(/this\.(\w+)[.[(]/g)].map(([, member]) => member);
+    return read.filter((member) => !isThere(member)).map((member) => `${name}: ${member}`);
+  });
+  assertEquals(unknown, []);
+});

@@ -229,7 +229,8 @@ export const replicaMutants: readonly Mutant[] = [
     name: "any-frame-keeps-a-group-quiescent",
     file: "lib/consensus/multiraft/host.ts",
     find: "    this.heardMs.set(from, nowMs);\n",
-    put: '    this.heardMs.set(from, nowMs);\n    this.beats["peer"](from).lastBeatMs = nowMs;\n',
+    put:
+      '    this.heardMs.set(from, nowMs);\n    this.ticker.beats["peer"](from).lastBeatMs = nowMs;\n',
     breaks: "A quiescent group whose leader is gone rests while its process sends anything at all.",
     killers: [BEATS, DIGEST, "tests/consensus/multiraft/leaderless_test.ts", HOST],
   },
