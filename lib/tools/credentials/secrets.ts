@@ -147,7 +147,7 @@ function madeSecret(): string {
     throw usage("without HOME or XDG_STATE_HOME servers cannot share a secret: use --token-file");
   }
   const directory = dirname(path);
-  const secret = hexOf(randomBytes(SECRET_BYTES));
+  const secret = newSecret();
   const made = join(directory, `secret.${secret.slice(0, 16)}.tmp`);
   try {
     Deno.mkdirSync(directory, { recursive: true, mode: 0o700 });
@@ -179,10 +179,12 @@ function usage(state: string): TrilogError {
   return new TrilogError("usage", `Cannot prove anything: ${state}`);
 }
 
-const TOKEN_BYTES = 32;
+function newSecret(): string {
+  return hexOf(randomBytes(SECRET_BYTES));
+}
 
 export async function printNewToken({ terminal }: Invocation): Promise<number> {
-  await terminal.print(hexOf(randomBytes(TOKEN_BYTES)));
+  await terminal.print(newSecret());
   return exitStatus.done;
 }
 

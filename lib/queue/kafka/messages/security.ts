@@ -87,7 +87,7 @@ export const CreateAcls = api({
       ...entry,
     }),
   },
-  response: { throttleTimeMs, results: t.array({ ...outcome }) },
+  response: { throttleTimeMs, results: t.array(outcome) },
 });
 
 export const DeleteAcls = api({

@@ -6,7 +6,7 @@ import * as t from "../schema.ts";
 export const UNKNOWN_OPERATIONS = -(2 ** 31);
 
 export const throttleTimeMs = t.optional(t.int32, 0);
-export const errorMessage = t.optional(t.nullable(t.string), null);
+const errorMessage = t.optional(t.nullable(t.string), null);
 export const outcome = { errorCode: t.int16, errorMessage };
 /** The first fields of a response with an outcome of its own. */
 export const answered = { throttleTimeMs, ...outcome };
