@@ -1,7 +1,7 @@
 /**
- * The level of a group, as its leader looks after it. It is raised when every member, and whoever
- * else the level concerns, has been connected for an hour and takes part in a higher one: who only
- * tried a new release can go back. A request does it at once, or says who is missing.
+ * The leader raises a group's level when every member and other participant has been connected for an
+ * hour and supports a higher one. Until then an upgrade can be rolled back. A request raises the level
+ * at once, or names the missing servers.
  */
 
 import { type Decoded, flag, list, nullable, record, text, whole } from "../../base/codec.ts";
@@ -29,9 +29,9 @@ export const levelStateCodec = record({
   level: whole,
   /** The next level that any server takes part in; null where none knows a higher one. */
   next: nullable(whole),
-  /** Who does not take part in that, or is not connected. */
+  /** Servers that do not support that level, or are not connected. */
   missing: list(record({ name: text, level: whole, connected: flag })),
-  /** When it is raised; null while somebody is missing. */
+  /** When it is raised; null while a server is missing. */
   inMs: nullable(whole),
 });
 export type LevelState = Decoded<typeof levelStateCodec>;
@@ -101,7 +101,7 @@ export class LevelService {
     return this.options.afterMs ?? limits.levelMs;
   }
 
-  /** Throws `unsupported_version` or `unavailable` where somebody is missing. */
+  /** Throws `unsupported_version` or `unavailable` where a server is missing. */
   private async raiseNow(replica: Replica): Promise<void> {
     const { next, missing } = this.state(replica);
     if (next === null) return;

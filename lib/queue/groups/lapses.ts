@@ -37,7 +37,7 @@ export class Lapses {
     this.startedMs = this.lookedMs = options.clock.monotonicMs();
   }
 
-  /** An entry got lost, or its answer: nobody may have what it handed out. */
+  /** An entry or its answer was lost: the jobs that it took may have no worker. */
   entryLost(): void {
     const nowMs = this.options.clock.monotonicMs();
     for (const { name } of this.options.machine.list()) this.orphans.set(name, nowMs);
@@ -76,7 +76,7 @@ export class Lapses {
     for (const group of machine.list()) this.collectOrphans(group, nowMs, changes);
   }
 
-  /** Gives the time. While this process slept, nobody could be heard: that is no worker's silence. */
+  /** Returns the time. A pause of this process does not count against leases. */
   private awake(): number {
     const { clock, workers, lookEveryMs } = this.options;
     const nowMs = clock.monotonicMs();

@@ -73,9 +73,8 @@ export class GroupMachine implements StateMachine {
   }
 
   /**
-   * The offset before which everybody has finished a partition's messages who has come anywhere in its
-   * topic: groups, those that have only joined included, and consumers of the HTTP API. Null: there is
-   * nobody.
+   * The offset before which all readers of the topic have finished a partition's messages. Readers are
+   * groups, also those that have only joined, and consumers of the HTTP API. Null: there are none.
    */
   finishedIn(groupId: string): number | null {
     const { groups, consumers } = this.positions.comersTo(groupId);
@@ -119,7 +118,7 @@ export class GroupMachine implements StateMachine {
     }
   }
 
-  /** Nothing is asked by this way: the leader answers from the tables themselves. */
+  /** There are no queries: the leader reads the tables directly. */
   query(): Packable {
     return null;
   }

@@ -1,6 +1,6 @@
 /**
- * The leader of a home, as the coordinator of the transactions of the ids that live there. It lives as
- * long as one leadership, and begins by telling again what has ended: it does not know who has heard.
+ * The transaction coordinator of one home, for one leadership. It begins by sending the outcomes of
+ * ended transactions again, since it does not know which participants have received them.
  */
 
 import { Changes } from "../../base/changes.ts";
@@ -61,7 +61,7 @@ export class TransactionKeeper {
   private readonly lostEnds: LostEnds;
   /** Ids whose last transaction is being closed, with the entries that ended it. */
   private readonly closing = new Map<string, number>();
-  /** The same where all know of it, and no entry says so yet. */
+  /** The same where all participants have the outcome, and no entry records that yet. */
   private readonly closed = new Map<string, number>();
   private readonly changes: Changes;
   private readonly looks: Repeated;
@@ -85,7 +85,7 @@ export class TransactionKeeper {
     this.changes.release();
   }
 
-  /** Fences whoever wrote under the id before, and aborts what that one has open. */
+  /** Fences the id's previous producer, and aborts its open transaction. */
   async begin({ id, former, ...begin }: Begin): Promise<ProducerIdentity> {
     const { transactions } = this.options.machine;
     transactions.requireFormer(id, former);
@@ -162,7 +162,7 @@ export class TransactionKeeper {
     return endedAt();
   }
 
-  /** Tells all who took part in a transaction that has ended. */
+  /** Sends the outcome of an ended transaction to all its participants. */
   private tell({ id, state, places, ended }: Transaction): void {
     if (state !== "ended") return;
     const { index } = ended!.decision;
@@ -191,7 +191,7 @@ export class TransactionKeeper {
       const isLate = nowMs - Math.max(sinceMs, this.beganMs) > timeoutMs;
       // It may end in the same moment.
       if (state === "open" && isLate) this.abort(transaction).catch(() => {});
-      // Where the answer to its entry was lost, nobody was told.
+      // If the answer to its entry was lost, no participant has the outcome.
       else this.tell(transaction);
     }
     if (this.closed.size > 0 && !this.isNoting) void this.note();
@@ -205,7 +205,7 @@ export class TransactionKeeper {
       await this.run({ kind: "closed_transactions", closed });
       for (const [id, index] of some) if (this.closed.get(id) === index) this.closed.delete(id);
     } catch {
-      // The next look tries again, or another leader tells all once more.
+      // The next check retries, or the next leader sends the outcome again.
     }
     this.isNoting = false;
   }

@@ -113,7 +113,8 @@ function withTopic(
 interface Load extends Work {
   readonly topic: string;
   readonly partitions: number;
-  /** Bytes of a message. */ readonly size: number;
+  /** Bytes of a message. */
+  readonly size: number;
 }
 
 /** Keeps `inFlight` messages under way until all are acknowledged. */

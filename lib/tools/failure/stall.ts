@@ -1,4 +1,4 @@
-/** PURE. A run that came to nothing although no rule is seen to break: who stood still, and since when. */
+/** PURE. Explains a run that stalled without a broken rule: which server stalled, and since when. */
 
 import type { Evidence, Run } from "./findings.ts";
 import { type RecordedState, serverName } from "./recording.ts";
@@ -9,7 +9,7 @@ export interface Stall extends Told, Evidence {
   readonly guilty: readonly number[];
 }
 
-/** What scenarios say when they have waited for nothing. */
+/** The messages of scenarios that timed out. */
 const WAITED = /^no leader|^no agreement|^index \d+ was not applied/;
 
 /** Null: the run did not wait in vain, or it shows too little. */

@@ -84,7 +84,8 @@ async function consumeAdded(
   await Promise.all(reading);
 }
 
-/** Prints the last `count` messages of all the partitions together, in the order of their times
+/**
+ * Prints the last `count` messages of all the partitions together, in the order of their times
  * (that of a partition is kept); then what follows, with `follow`. Memory for `count` messages.
  */
 export async function consumeLast(
