@@ -49,3 +49,32 @@ export function findScript(): string | null {
 export function findPython(module: string): string | null {
   return findProgram(`python3 with ${module}`, ["python3"], ["-c", `import ${module}`]);
 }
+
+interface Execution extends Pick<Deno.CommandOptions, "cwd" | "env"> {
+  readonly longestMs?: number;
+}
+
+/** Runs a program to its end, or until its time is over. `printed`: both of its streams. */
+export async function execute(
+  [command, ...args]: readonly string[],
+  { longestMs = 1_200_000, ...place }: Execution = {},
+) {
+  const options = {
+    args,
+    ...place,
+    signal: AbortSignal.timeout(longestMs),
+    stdin: "null",
+  } as const;
+  const output = await new Deno.Command(command, options).output();
+  const [stdout, stderr] = [output.stdout, output.stderr].map((one) =>
+    new TextDecoder().decode(one)
+  );
+  return { success: output.success, code: output.code, stdout, printed: stdout + stderr };
+}
+
+/** The standard output of a program that must succeed. */
+export async function outputOf(words: readonly string[], options?: Execution): Promise<string> {
+  const { success, stdout, printed } = await execute(words, options);
+  if (success) return stdout;
+  throw new Error(`Cannot run ${words.join(" ")}: ${printed.slice(-2_000)}`);
+}

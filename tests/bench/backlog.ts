@@ -4,21 +4,18 @@
  * of disk.
  */
 
-import { join } from "@std/path";
 import { nowMs, withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
-import { markdownTable, writeReadmeTable } from "../readme_table.ts";
+import { report, whole } from "./figures.ts";
 import { load, silently } from "./load.ts";
 import { memoryMiB } from "./processor_time.ts";
 
-const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
 const MESSAGE_BYTES = 1_000;
 const GIGABYTE_MESSAGES = 1e9 / MESSAGE_BYTES;
 /** Gigabytes at which a row ends. */
 const STEPS = [1, 4, 7, 10];
 
-const perSecond = (count: number, tookMs: number) =>
-  Math.round(count / tookMs * 1_000).toLocaleString("en");
+const perSecond = (count: number, tookMs: number) => whole(count / tookMs * 1_000);
 
 /** Writes until `ended`, and looks at the brokers' memory every second. */
 async function write(cluster: QueueCluster, ended: (sent: number) => boolean) {
@@ -35,8 +32,7 @@ async function write(cluster: QueueCluster, ended: (sent: number) => boolean) {
 
 if (import.meta.main) {
   await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness);
-    await cluster.ready();
+    const cluster = await QueueCluster.started(harness);
     await cluster.done(["topic", "create", "backlog", "--retention-bytes", "10GiB"]);
     const rows: (string | number)[][] = [];
     for (const [at, to] of STEPS.entries()) {
@@ -52,6 +48,6 @@ if (import.meta.main) {
     if (await consumer.status() !== 0) throw new Error(consumer.text("stderr"));
     rows.push(["all of that is read", written, perSecond(all, tookMs), mostMiB]);
     const titles = ["backlog", "written/s", "read/s", "most MiB of a broker"];
-    await writeReadmeTable("backlog", markdownTable(titles, rows), FIGURES);
+    await report("backlog", titles, rows);
   });
 }

@@ -3,14 +3,11 @@
  * Writes a table of docs/figures.md, in a minute.
  */
 
-import { join } from "@std/path";
 import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
 import { Servers } from "../e2e/servers.ts";
-import { markdownTable, writeReadmeTable } from "../readme_table.ts";
-import { figuresOf, median } from "./figures.ts";
+import { figuresOf, inTurn, median, report, whole } from "./figures.ts";
 import { withServerMicros } from "./processor_time.ts";
 
-const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
 const CORES = [1, 2];
 const ROUNDS = 3;
 const MESSAGES = 2_000_000;
@@ -35,17 +32,14 @@ async function serverWith(harness: Harness, cores: number) {
 if (import.meta.main) {
   await withHarness(async (harness) => {
     const servers = await Promise.all(CORES.map((cores) => serverWith(harness, cores)));
-    const found = CORES.map((): Record<string, number>[] => []);
     // The first round warms up.
-    for (let round = 0; round <= ROUNDS; round += 1) {
-      for (const [at, measure] of servers.entries()) found[at].push(await measure());
-    }
+    const found = await inTurn(1 + ROUNDS, servers, (measure) => measure());
     const rows = found.map(([, ...rounds], at) => [
       CORES[at],
-      Math.round(median(rounds.map((one) => one.messagesPerSecond))).toLocaleString("en"),
+      whole(median(rounds.map((one) => one.messagesPerSecond))),
       median(rounds.map((one) => one.serverMicros)).toFixed(2),
     ]);
     const titles = ["`--cores`", "messages/s", "server's us a message"];
-    await writeReadmeTable("cores", markdownTable(titles, rows), FIGURES);
+    await report("cores", titles, rows);
   });
 }

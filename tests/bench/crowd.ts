@@ -3,14 +3,12 @@
  * Writes a table of docs/figures.md; takes two minutes on a quiet machine.
  */
 
-import { join } from "@std/path";
 import { Client, type Consumer } from "../../lib/queue/client/mod.ts";
 import { eventually, nowMs, sleep, withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import type { Sending } from "./crowd_sender.ts";
-import { markdownTable, writeReadmeTable } from "../readme_table.ts";
+import { report } from "./figures.ts";
 
-const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
 const TITLES = ["members", "they join", "settled after the last", "longest produce", "elections"];
 const PARTITIONS = 500;
 const TOPIC = "crowd";
@@ -86,8 +84,7 @@ function isSettled(members: readonly Member[]): boolean {
 if (import.meta.main) {
   const rows: (string | number)[][] = [];
   await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness);
-    await cluster.ready();
+    const cluster = await QueueCluster.started(harness);
     await cluster.createTopic(TOPIC, PARTITIONS);
     const elections = () =>
       cluster.servers.flatMap(({ process }) => process.lines("stderr"))
@@ -120,5 +117,5 @@ if (import.meta.main) {
     }
     sender.stop();
   });
-  await writeReadmeTable("crowd", markdownTable(TITLES, rows), FIGURES);
+  await report("crowd", TITLES, rows);
 }

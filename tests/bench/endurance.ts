@@ -12,11 +12,10 @@ import { join } from "@std/path";
 import { eventually, type Harness, nowMs, sleep, withHarness } from "../e2e/harness.ts";
 import { KvCluster } from "../e2e/kv_cluster.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
-import { markdownTable, writeReadmeTable } from "../readme_table.ts";
+import { figuresOf, report, whole } from "./figures.ts";
 import { load, silently } from "./load.ts";
-import { memoryMiB, processorMicros } from "./processor_time.ts";
+import { memoryMiB, percentOfCore, pidsOf } from "./processor_time.ts";
 
-const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
 const MIB = 1024 * 1024;
 /** What is read again after a kill: 1 GB of messages, 400 MiB of values. */
 const MESSAGES = 1_000_000;
@@ -31,37 +30,29 @@ const IDLE_PARTITIONS = 1_000;
 const IDLE_MS = 20_000;
 
 /** Memory of each server, a column a look, while a producer and a consumer are at work. */
-async function memoryUnderLoad(minutes: number): Promise<void> {
+async function memoryUnderLoad(harness: Harness, minutes: number): Promise<void> {
   const looks = [0, 1, 4, 10].filter((minute) => minute < minutes).concat(minutes);
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness);
-    await cluster.ready();
-    await cluster.done(["topic", "create", "load", "--retention-bytes", "256MiB"]);
-    const words = ["consume", "load", "--follow", "--group", "readers", "--on-behind", "earliest"];
-    const consumer = silently(harness, ...words, "--bootstrap", cluster.bootstrap);
-    const processes = [
-      ...cluster.servers.map(({ id, process }) => ({ name: id, pid: process.pid })),
-      { name: "consumer", pid: consumer.pid },
-      { name: "producer", pid: Deno.pid },
-    ];
-    const rows = processes.map(({ name }): (string | number)[] => [name]);
-    const startMs = nowMs();
-    const sending = load(
-      cluster.bootstrap,
-      "load",
-      100,
-      () => nowMs() - startMs > minutes * 60_000,
-    );
-    for (const minute of looks) {
-      await sleep(Math.max(0, startMs + minute * 60_000 - nowMs()));
-      processes.forEach(({ pid }, at) => rows[at].push(memoryMiB(pid)));
-      console.error(`${minute} min: ${rows.map((row) => `${row[0]} ${row.at(-1)}`).join(", ")}`);
-    }
-    const sent = await sending;
-    console.error(`${sent} messages`);
-    const titles = ["MiB after", ...looks.map((minute) => `${minute} min`)];
-    await writeReadmeTable("memory", markdownTable(titles, rows), FIGURES);
-  });
+  const cluster = await QueueCluster.started(harness);
+  await cluster.done(["topic", "create", "load", "--retention-bytes", "256MiB"]);
+  const words = ["consume", "load", "--follow", "--group", "readers", "--on-behind", "earliest"];
+  const consumer = silently(harness, ...words, "--bootstrap", cluster.bootstrap);
+  const processes = [
+    ...cluster.servers.map(({ id, process }) => ({ name: id, pid: process.pid })),
+    { name: "consumer", pid: consumer.pid },
+    { name: "producer", pid: Deno.pid },
+  ];
+  const rows = processes.map(({ name }): (string | number)[] => [name]);
+  const startMs = nowMs();
+  const isOver = () => nowMs() - startMs > minutes * 60_000;
+  const sending = load(cluster.bootstrap, "load", 100, isOver);
+  for (const minute of looks) {
+    await sleep(Math.max(0, startMs + minute * 60_000 - nowMs()));
+    processes.forEach(({ pid }, at) => rows[at].push(memoryMiB(pid)));
+    console.error(`${minute} min: ${rows.map((row) => `${row[0]} ${row.at(-1)}`).join(", ")}`);
+  }
+  console.error(`${await sending} messages`);
+  const titles = ["MiB after", ...looks.map((minute) => `${minute} min`)];
+  await report("memory", titles, rows);
 }
 
 /** Seconds that something takes. */
@@ -81,37 +72,34 @@ function bytesIn(directory: string): number {
 }
 
 /** Brokers with a gigabyte each: all killed at once, and one with an empty disk under load. */
-async function queueRestarts(): Promise<string[][]> {
+async function queueRestarts(harness: Harness): Promise<string[][]> {
   const rows: string[][] = [];
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness);
-    await cluster.ready();
-    await cluster.createTopic("much");
-    const send = (ended: (sent: number) => boolean) =>
-      load(cluster.bootstrap, "much", MESSAGE_BYTES, ended);
-    await send((sent) => sent >= MESSAGES);
-    await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
-    cluster.brokers.forEach((broker) => cluster.restart(broker));
-    const served = await secondsOf(send((sent) => sent >= 1));
-    rows.push(["three brokers with 1 GB each, all killed (-9): a message is acknowledged", served]);
+  const cluster = await QueueCluster.started(harness);
+  await cluster.createTopic("much");
+  const send = (ended: (sent: number) => boolean) =>
+    load(cluster.bootstrap, "much", MESSAGE_BYTES, ended);
+  await send((sent) => sent >= MESSAGES);
+  await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
+  cluster.brokers.forEach((broker) => cluster.restart(broker));
+  const served = await secondsOf(send((sent) => sent >= 1));
+  rows.push(["three brokers with 1 GB each, all killed (-9): a message is acknowledged", served]);
 
-    const leader = await cluster.leader("much");
-    const follower = cluster.brokers.find((broker) => broker !== leader)!;
-    const data = join(cluster.data, follower.id);
-    await follower.process.kill();
-    Deno.removeSync(data, { recursive: true });
-    let isLevel = false;
-    const sending = send(() => isLevel);
-    cluster.restart(follower);
-    const level = eventually("the broker to have all", async () => {
-      if (bytesIn(data) < MESSAGES * MESSAGE_BYTES) return null;
-      const [{ state, voters }] = (await cluster.status()).partitions;
-      return (state === "ok" && voters.includes(follower.id)) || null;
-    }, LEVEL_MS);
-    const caughtUp = await secondsOf(level.finally(() => isLevel = true));
-    await sending;
-    rows.push(["one of them has lost its disk: it has all again, under full load", caughtUp]);
-  });
+  const leader = await cluster.leader("much");
+  const follower = cluster.brokers.find((broker) => broker !== leader)!;
+  const data = join(cluster.data, follower.id);
+  await follower.process.kill();
+  Deno.removeSync(data, { recursive: true });
+  let isLevel = false;
+  const sending = send(() => isLevel);
+  cluster.restart(follower);
+  const level = eventually("the broker to have all", async () => {
+    if (bytesIn(data) < MESSAGES * MESSAGE_BYTES) return null;
+    const [{ state, voters }] = (await cluster.status()).partitions;
+    return (state === "ok" && voters.includes(follower.id)) || null;
+  }, LEVEL_MS);
+  const caughtUp = await secondsOf(level.finally(() => isLevel = true));
+  await sending;
+  rows.push(["one of them has lost its disk: it has all again, under full load", caughtUp]);
   return rows;
 }
 
@@ -120,72 +108,57 @@ async function writesBesideCheckpoints(cluster: KvCluster, harness: Harness): Pr
   const elections = () =>
     cluster.names.flatMap((name) => cluster.logLines(name, "became leader")).length;
   const before = elections();
-  const connect = cluster.addresses();
   const load = ["--size", String(WRITE_BYTES), "--messages", String(WRITES)];
-  const { code, stdout, stderr } = await harness.run(
-    ["bench", "kv", "--connect", connect, ...load, "--json"],
-  );
-  if (code !== 0) throw new Error(stderr);
+  const { setMaxMs } = await figuresOf(harness, ["kv", "--connect", cluster.addresses(), ...load]);
   const memory = Math.max(...cluster.names.map((name) => memoryMiB(cluster.process(name).pid)));
   const what = "a store of 400 MiB that writes checkpoints";
   return [
-    [
-      `${what}: slowest of ${WRITES.toLocaleString("en")} writes`,
-      `${JSON.parse(stdout).setMaxMs} ms`,
-    ],
+    [`${what}: slowest of ${whole(WRITES)} writes`, `${setMaxMs} ms`],
     [`${what}: elections`, String(elections() - before)],
     [`${what}: memory of a node`, `${memory} MiB`],
   ];
 }
 
 /** Nodes of the store with 400 MiB each: all killed at once, and one with an empty disk. */
-async function storeRestarts(): Promise<string[][]> {
+async function storeRestarts(harness: Harness): Promise<string[][]> {
   const rows: string[][] = [];
-  await withHarness(async (harness) => {
-    const cluster = await KvCluster.start(harness, 3);
-    const { names } = cluster;
-    for (let at = 0; at < VALUES; at += 1) {
-      await cluster.done(names, "set", `key-${at}`, "v".repeat(VALUE_BYTES));
-    }
-    rows.push(...await writesBesideCheckpoints(cluster, harness));
-    await cluster.kill(...names);
-    const restart = async () => {
-      await cluster.restart(...names);
-      await cluster.eventually(names, "list", "no-such-key");
-    };
-    const served = await secondsOf(restart());
-    rows.push(["three nodes of the store with 400 MiB each, all killed (-9): a read", served]);
+  const cluster = await KvCluster.start(harness, 3);
+  const { names } = cluster;
+  for (let at = 0; at < VALUES; at += 1) {
+    await cluster.done(names, "set", `key-${at}`, "v".repeat(VALUE_BYTES));
+  }
+  rows.push(...await writesBesideCheckpoints(cluster, harness));
+  await cluster.kill(...names);
+  const restart = async () => {
+    await cluster.restart(...names);
+    await cluster.eventually(names, "list", "no-such-key");
+  };
+  const served = await secondsOf(restart());
+  rows.push(["three nodes of the store with 400 MiB each, all killed (-9): a read", served]);
 
-    const leader = await cluster.leader();
-    const [follower] = cluster.others(leader);
-    await cluster.kill(follower);
-    Deno.removeSync(cluster.node(follower).data, { recursive: true });
-    const level = secondsOf(cluster.restart(follower).then(() => cluster.level()));
-    rows.push(["one of them has lost its disk: it has all again", await level]);
-  });
+  const leader = await cluster.leader();
+  const [follower] = cluster.others(leader);
+  await cluster.kill(follower);
+  Deno.removeSync(cluster.node(follower).data, { recursive: true });
+  const level = secondsOf(cluster.restart(follower).then(() => cluster.level()));
+  rows.push(["one of them has lost its disk: it has all again", await level]);
   return rows;
 }
 
 /** What partitions cost that are not used. */
-async function idlePartitions(): Promise<string[][]> {
+async function idlePartitions(harness: Harness): Promise<string[][]> {
   const rows: string[][] = [];
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness);
-    await cluster.ready();
-    await cluster.createTopic("idle", IDLE_PARTITIONS);
-    await cluster.allOk();
-    // Groups come to rest some seconds after their founding.
-    await sleep(IDLE_MS);
-    const pids = cluster.brokers.map(({ process }) => process.pid);
-    const micros = () => pids.reduce((sum, pid) => sum + processorMicros(pid).own, 0);
-    const [before, startMs] = [micros(), nowMs()];
-    await sleep(IDLE_MS);
-    const share = (micros() - before) / pids.length / (nowMs() - startMs) / 10;
-    const memory = Math.max(...pids.map(memoryMiB));
-    const what = `a broker with ${IDLE_PARTITIONS.toLocaleString("en")} idle partitions`;
-    rows.push([`${what}: processor time`, `${share.toFixed(1)} % of a core`]);
-    rows.push([`${what}: memory`, `${memory} MiB`]);
-  });
+  const cluster = await QueueCluster.started(harness);
+  await cluster.createTopic("idle", IDLE_PARTITIONS);
+  await cluster.allOk();
+  // Groups come to rest some seconds after their founding.
+  await sleep(IDLE_MS);
+  const pids = pidsOf(cluster.brokers);
+  const share = await percentOfCore(pids, IDLE_MS) / pids.length;
+  const memory = Math.max(...pids.map((pid) => memoryMiB(pid)));
+  const what = `a broker with ${whole(IDLE_PARTITIONS)} idle partitions`;
+  rows.push([`${what}: processor time`, `${share.toFixed(1)} % of a core`]);
+  rows.push([`${what}: memory`, `${memory} MiB`]);
   return rows;
 }
 
@@ -193,10 +166,10 @@ if (import.meta.main) {
   const { minutes } = parseArgs(Deno.args, { string: ["minutes"], default: { minutes: "10" } });
   const rows: string[][] = [];
   for (const part of [idlePartitions, queueRestarts, storeRestarts]) {
-    const found = await part();
+    const found = await withHarness(part);
     console.error(found.map((row) => row.join(": ")).join("\n"));
     rows.push(...found);
   }
-  await writeReadmeTable("restarts", markdownTable(["what", "figure"], rows), FIGURES);
-  await memoryUnderLoad(Number(minutes));
+  await report("restarts", ["what", "figure"], rows);
+  await withHarness((harness) => memoryUnderLoad(harness, Number(minutes)));
 }

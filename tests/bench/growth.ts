@@ -4,14 +4,11 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { join } from "@std/path";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { withHarness } from "../e2e/harness.ts";
-import { markdownTable, writeReadmeTable } from "../readme_table.ts";
-import { figuresOf } from "./figures.ts";
-import { type Cost, CostMeter } from "./processor_time.ts";
+import { figuresOf, report, whole } from "./figures.ts";
+import { type Cost, CostMeter, pidsOf } from "./processor_time.ts";
 
-const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
 const TITLES = [
   "load",
   "messages/s",
@@ -34,9 +31,11 @@ interface Load {
 const MOST_UNDER_WAY = 16 * 1024 * 1024;
 const KIB = 1024;
 
-const produce = (title: string, args: readonly string[], count: number): Load => {
-  return { title, args: ["produce", ...args], count };
-};
+const produce = (title: string, args: readonly string[], count: number): Load => ({
+  title,
+  args: ["produce", ...args],
+  count,
+});
 const partitions = (partitions: number, count: number) =>
   produce(`${partitions} partitions`, ["--partitions", String(partitions)], count);
 const inFlight = (messages: number, count: number) =>
@@ -80,7 +79,7 @@ function warmUp(count: number): number {
 
 /** Two digits at least, and no digits that mean nothing. */
 function short(value: number): string {
-  return value < 10 ? value.toFixed(1) : Math.round(value).toLocaleString("en");
+  return value < 10 ? value.toFixed(1) : whole(value);
 }
 
 /** Rate and times as a row shows them. */
@@ -100,9 +99,8 @@ async function measure(brokers: number, loads: readonly Load[]): Promise<string[
   const rows: string[][] = [];
   if (loads.length === 0) return rows;
   await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness, { brokers });
-    await cluster.ready();
-    const meter = new CostMeter(cluster.brokers.map(({ process }) => process.pid));
+    const cluster = await QueueCluster.started(harness, { brokers });
+    const meter = new CostMeter(pidsOf(cluster.brokers));
     await meter.calibrate();
     for (const load of loads) {
       const run = (count: number) => {
@@ -128,7 +126,5 @@ if (import.meta.main) {
     loads.filter(({ title }) => String(only).split(";").some((part) => title.includes(part)));
   const rows = await measure(3, chosen(LOADS));
   for (const load of chosen(LARGER)) rows.push(...await measure(load.brokers, [load]));
-  const table = markdownTable(TITLES, rows);
-  console.log(table);
-  if (only === "") await writeReadmeTable("growth", table, FIGURES);
+  await report(only === "" ? "growth" : null, TITLES, rows);
 }

@@ -4,8 +4,10 @@ import { join } from "@std/path";
 import { Client, type Job } from "../../lib/queue/client/mod.ts";
 import { eventually, type Harness, nowMs, sleep } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
-import { outputOf } from "./peers/peer.ts";
+import { outputOf } from "../programs.ts";
+import { load } from "./load.ts";
 import { rabbitmq } from "./peers/rabbitmq.ts";
+import { pidsOf } from "./processor_time.ts";
 
 export interface JobQueue {
   readonly pids: readonly number[];
@@ -16,14 +18,12 @@ export interface JobQueue {
   follow(count: number): Promise<{ readonly said: number[]; readonly kept?: number[] }>;
   /** Workers get each job, and put it off. */
   putOff?(count: number): Promise<unknown>;
-  close?(): void;
 }
 
-// peers/go/jobs/main.go has the same.
+// peers/go/jobs/main.go has the same, and as many in flight as load.ts.
 const WORKERS = 100;
 const PREFETCH = 10;
 const JOB_BYTES = 100;
-const IN_FLIGHT = 1_000;
 const SINGLE_EVERY_MS = 5;
 
 const TOPIC = "jobs";
@@ -33,10 +33,10 @@ const LONGEST_MS = 600_000;
 export async function rabbitJobs(harness: Harness): Promise<JobQueue> {
   const program = join(harness.temporaryDirectory(), "jobs");
   const cwd = join(import.meta.dirname!, "peers/go/jobs");
-  await outputOf("go", ["build", "-buildvcs=false", "-o", program, "."], { cwd });
+  await outputOf(["go", "build", "-buildvcs=false", "-o", program, "."], { cwd });
   const { pids, address } = await rabbitmq.start(harness);
   const run = async (action: string, count: number) =>
-    JSON.parse(await outputOf(program, [address!, action, String(count)]));
+    JSON.parse(await outputOf([program, address!, action, String(count)]));
   return {
     pids: pids(),
     fill: (count) => run("fill", count),
@@ -46,29 +46,17 @@ export async function rabbitJobs(harness: Harness): Promise<JobQueue> {
 }
 
 export async function trilogJobs(harness: Harness): Promise<JobQueue> {
-  const cluster = new QueueCluster(harness);
-  await cluster.ready();
+  const cluster = await QueueCluster.started(harness);
   await cluster.done(["topic", "create", TOPIC]);
   const client = await Client.connect({ bootstrap: cluster.bootstrap.split(",") });
+  harness.defer(() => client.close());
   return {
-    pids: cluster.servers.map(({ process }) => process.pid),
-    fill: (count) => fill(client, count),
+    pids: pidsOf(cluster.servers),
+    fill: (count) => load(cluster.bootstrap, TOPIC, JOB_BYTES, (sent) => sent >= count),
     finish: (count) => sayOfAll(client, count, (job) => job.done()),
     follow: (count) => follow(client, count),
     putOff: (count) => sayOfAll(client, count, (job) => job.release({ in: PUT_OFF_MS })),
-    close: () => client.close(),
   };
-}
-
-async function fill(client: Client, count: number): Promise<void> {
-  const producer = client.producer();
-  const value = new Uint8Array(JOB_BYTES).fill(97);
-  let left = count;
-  const lane = async () => {
-    while (left-- > 0) await producer.send(TOPIC, { value });
-  };
-  await Promise.all(Array.from({ length: IN_FLIGHT }, lane));
-  await producer.stop();
 }
 
 /** Workers that say something of each job; resolves when so many words are kept, and they have left. */

@@ -8,15 +8,13 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { join } from "@std/path";
 import { Client } from "../../lib/queue/client/mod.ts";
 import { leadersMethod, metadataMethod } from "../../lib/queue/protocol/mod.ts";
-import { nowMs, sleep, withHarness } from "../e2e/harness.ts";
-import { QueueCluster, type Server } from "../e2e/queue_cluster.ts";
-import { markdownTable, writeReadmeTable } from "../readme_table.ts";
-import { processorMicros } from "./processor_time.ts";
+import { type Harness, nowMs, sleep, withHarness } from "../e2e/harness.ts";
+import { QueueCluster } from "../e2e/queue_cluster.ts";
+import { report, whole } from "./figures.ts";
+import { percentOfCore, pidsOf, spentMicros } from "./processor_time.ts";
 
-const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
 const TOPIC_PARTITIONS = 1_000;
 /** After a load V8 compacts its heap once or twice, which is no cost of being idle. */
 const REST_MS = 60_000;
@@ -84,87 +82,76 @@ function sum(terms: ReadonlyMap<string, number>): number {
   return [...terms.values()].reduce((all, term) => all + term, 0);
 }
 
-/** Processor time of these servers so far, in seconds; unlike durations it holds on a busy machine. */
-function spentSeconds(servers: readonly Server[]): number {
-  return servers.reduce((all, { process }) => all + processorMicros(process.pid).own, 0) / 1e6;
-}
-
-/** Share of a core that one broker takes while nothing happens, in per cent. */
+/** Share of a core that one broker takes while nothing happens. */
 async function idleShare({ brokers }: QueueCluster): Promise<string> {
-  const [before, startMs] = [spentSeconds(brokers), nowMs()];
-  await sleep(IDLE_MS);
-  const share = (spentSeconds(brokers) - before) / brokers.length / (nowMs() - startMs) * 1e5;
-  return `${share.toFixed(1)} % of a core`;
+  const percent = await percentOfCore(pidsOf(brokers), IDLE_MS) / brokers.length;
+  return `${percent.toFixed(1)} % of a core`;
 }
 
 /** Measures all of it; `note` takes each figure as soon as it is known. */
 async function measure(
+  harness: Harness,
   partitions: number,
   more: number,
   note: (what: string, figure: string | number) => void,
 ): Promise<void> {
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness);
-    await cluster.ready();
-    const watcher = new Watcher(cluster);
-    harness.defer(() => watcher.close());
-    const create = async (count: number, prefix: string) => {
-      for (let made = 0; made < count; made += TOPIC_PARTITIONS) {
-        await cluster.createTopic(`${prefix}${made}`, Math.min(TOPIC_PARTITIONS, count - made));
-      }
-    };
-    let startMs = nowMs();
-    await create(partitions, "first");
-    let groups = await watcher.groups();
-    const created = await watcher.allLed(groups, startMs);
-    note(`${partitions.toLocaleString("en")} new partitions: all are led`, `${created.seconds} s`);
-    note("processor time of all servers", `${spentSeconds(cluster.servers).toFixed(0)} s`);
-    note("elections beyond the first of each", sum(created.terms) - groups.length);
+  const cluster = await QueueCluster.started(harness);
+  const watcher = new Watcher(cluster);
+  harness.defer(() => watcher.close());
+  const create = async (count: number, prefix: string) => {
+    for (let made = 0; made < count; made += TOPIC_PARTITIONS) {
+      await cluster.createTopic(`${prefix}${made}`, Math.min(TOPIC_PARTITIONS, count - made));
+    }
+  };
+  const noteSpent = (beforeMicros: number) => {
+    const seconds = (spentMicros(pidsOf(cluster.servers)) - beforeMicros) / 1e6;
+    note("processor time of all servers", `${seconds.toFixed(0)} s`);
+  };
+  let startMs = nowMs();
+  await create(partitions, "first");
+  let groups = await watcher.groups();
+  const created = await watcher.allLed(groups, startMs);
+  note(`${whole(partitions)} new partitions: all are led`, `${created.seconds} s`);
+  noteSpent(0);
+  note("elections beyond the first of each", sum(created.terms) - groups.length);
 
-    startMs = nowMs();
-    await create(more, "more");
-    const before = groups;
-    groups = await watcher.groups();
-    const added = await watcher.allLed(groups, startMs);
-    note(`${more.toLocaleString("en")} more: all are led`, `${added.seconds} s`);
-    const old = await watcher.terms(before);
-    note("elections in the partitions before", sum(old) - sum(created.terms));
+  startMs = nowMs();
+  await create(more, "more");
+  const before = groups;
+  groups = await watcher.groups();
+  const added = await watcher.allLed(groups, startMs);
+  note(`${whole(more)} more: all are led`, `${added.seconds} s`);
+  const old = await watcher.terms(before);
+  note("elections in the partitions before", sum(old) - sum(created.terms));
 
-    await sleep(REST_MS);
-    note("a broker while nothing happens", await idleShare(cluster));
+  await sleep(REST_MS);
+  note("a broker while nothing happens", await idleShare(cluster));
 
-    const { terms } = await watcher.allLed(groups, nowMs());
-    await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
-    startMs = nowMs();
-    const spent = spentSeconds(cluster.managers);
-    cluster.brokers.forEach((broker) => cluster.restart(broker));
-    const again = await watcher.allLed(groups, startMs);
-    note("all brokers killed (-9) and started: all are led", `${again.seconds} s`);
-    note(
-      "processor time of all servers",
-      `${(spentSeconds(cluster.servers) - spent).toFixed(0)} s`,
-    );
-    await sleep(REST_MS);
-    const idle = await idleShare(cluster);
-    const settled = await watcher.allLed(groups, nowMs());
-    note(
-      "elections for each partition",
-      ((sum(settled.terms) - sum(terms)) / groups.length).toFixed(3),
-    );
-    note("a broker while nothing happens after that", idle);
-  });
+  const { terms } = await watcher.allLed(groups, nowMs());
+  await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
+  startMs = nowMs();
+  const spent = spentMicros(pidsOf(cluster.managers));
+  cluster.brokers.forEach((broker) => cluster.restart(broker));
+  const again = await watcher.allLed(groups, startMs);
+  note("all brokers killed (-9) and started: all are led", `${again.seconds} s`);
+  noteSpent(spent);
+  await sleep(REST_MS);
+  const idle = await idleShare(cluster);
+  const settled = await watcher.allLed(groups, nowMs());
+  const each = (sum(settled.terms) - sum(terms)) / groups.length;
+  note("elections for each partition", each.toFixed(3));
+  note("a broker while nothing happens after that", idle);
 }
 
 if (import.meta.main) {
   const options = { string: ["partitions", "more"], default: { partitions: "9000", more: "1000" } };
   const { partitions, more } = parseArgs(Deno.args, options);
   const rows: string[][] = [];
-  await measure(Number(partitions), Number(more), (what, figure) => {
+  const note = (what: string, figure: string | number) => {
     console.error(`${what}: ${figure}`);
     rows.push([what, String(figure)]);
-  });
-  const table = markdownTable(["what", "figure"], rows);
-  if (Number(partitions) + Number(more) === 10_000) {
-    await writeReadmeTable("partitions", table, FIGURES);
-  } else console.log(table);
+  };
+  await withHarness((harness) => measure(harness, Number(partitions), Number(more), note));
+  const isDefault = Number(partitions) + Number(more) === 10_000;
+  await report(isDefault ? "partitions" : null, ["what", "figure"], rows);
 }

@@ -5,6 +5,7 @@
  */
 
 import { nowMs, sleep } from "../e2e/harness.ts";
+import type { Server } from "../e2e/queue_cluster.ts";
 
 /** Processor time is counted in ticks, of which a second has 100: a constant of the interface. */
 const TICK_MICROS = 10_000;
@@ -21,19 +22,34 @@ export interface Cost {
 }
 
 /** Times in /proc/PID/stat: of the process itself, and of its children that have ended. */
-export function processorMicros(
-  pid: number | "self",
-): { readonly own: number; readonly ended: number } {
+function processorMicros(pid: number | "self") {
   const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
   // The name before the last parenthesis may hold spaces; utime is the 14th field.
   const ticks = stat.slice(stat.lastIndexOf(")") + 2).split(" ").slice(11, 15).map(Number);
   return { own: (ticks[0] + ticks[1]) * TICK_MICROS, ended: (ticks[2] + ticks[3]) * TICK_MICROS };
 }
 
-/** MiB of memory that a process has in use (resident). */
-export function memoryMiB(pid: number): number {
-  const status = Deno.readTextFileSync(`/proc/${pid}/status`);
-  return Math.round(Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)![1]) / 1024);
+/** Processor time of these processes so far; unlike durations it holds on a busy machine. */
+export function spentMicros(pids: readonly number[]): number {
+  return pids.reduce((sum, pid) => sum + processorMicros(pid).own, 0);
+}
+
+/** Percent of a core that these processes take together, over the time of a look. */
+export async function percentOfCore(pids: readonly number[], lookMs: number): Promise<number> {
+  const [before, startMs] = [spentMicros(pids), nowMs()];
+  await sleep(lookMs);
+  return (spentMicros(pids) - before) / (nowMs() - startMs) / 10;
+}
+
+/** MiB of memory that processes have in use together (resident). */
+export function memoryMiB(...pids: readonly number[]): number {
+  const kibibytesOf = (pid: number) =>
+    Number(/^VmRSS:\s+(\d+) kB$/m.exec(Deno.readTextFileSync(`/proc/${pid}/status`))![1]);
+  return pids.reduce((sum, pid) => sum + Math.round(kibibytesOf(pid) / 1024), 0);
+}
+
+export function pidsOf(servers: readonly Server[]): number[] {
+  return servers.map(({ process }) => process.pid);
 }
 
 /** Servers of one kind, by their process ids, and what they cost while nothing happens. */
@@ -91,8 +107,7 @@ export async function withServerMicros(
   servers: readonly number[],
   load: () => Promise<Readonly<Record<string, number>>>,
 ): Promise<Record<string, number>> {
-  const spent = () => servers.reduce((sum, pid) => sum + processorMicros(pid).own, 0);
-  const before = spent();
+  const before = spentMicros(servers);
   const figures = await load();
-  return { ...figures, serverMicros: (spent() - before) / figures.operations };
+  return { ...figures, serverMicros: (spentMicros(servers) - before) / figures.operations };
 }

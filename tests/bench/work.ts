@@ -4,14 +4,12 @@
  * `--alone`, it only prints trilog's figures.
  */
 
-import { join } from "@std/path";
-import { type Harness, nowMs, sleep, withHarness } from "../e2e/harness.ts";
-import { markdownTable, writeReadmeTable } from "../readme_table.ts";
+import { nowMs, sleep, withHarness } from "../e2e/harness.ts";
+import { report, whole } from "./figures.ts";
 import { type JobQueue, rabbitJobs, trilogJobs } from "./job_queues.ts";
 import { rabbitmq } from "./peers/rabbitmq.ts";
 import { memoryMiB } from "./processor_time.ts";
 
-const FIGURES = join(import.meta.dirname!, "../../docs/figures.md");
 const WARMING_JOBS = 10_000;
 const FINISHED_JOBS = 100_000;
 const SINGLE_JOBS = 2_000;
@@ -30,8 +28,6 @@ const TITLES = {
 } as const;
 type Figures = Partial<Record<keyof typeof TITLES, string>>;
 
-const whole = (value: number) => Math.round(value).toLocaleString("en");
-
 function spread(times: readonly number[]): string {
   const sorted = times.toSorted((left, right) => left - right);
   return [0.5, 0.99].map((part) => sorted[Math.floor(part * sorted.length)].toFixed(1)).join(" / ");
@@ -40,7 +36,7 @@ function spread(times: readonly number[]): string {
 async function measure(queue: JobQueue): Promise<Figures> {
   const restingMiB = async () => {
     await sleep(REST_MS);
-    return queue.pids.reduce((sum, pid) => sum + memoryMiB(pid), 0);
+    return memoryMiB(...queue.pids);
   };
   const perSecond = async (count: number) => {
     await queue.fill(count);
@@ -64,23 +60,13 @@ async function measure(queue: JobQueue): Promise<Figures> {
   return { ...figures, putOff: whole(await restingMiB() - waiting) };
 }
 
-async function figuresOf(start: (harness: Harness) => Promise<JobQueue>): Promise<Figures> {
-  let figures: Figures = {};
-  await withHarness(async (harness) => {
-    const queue = await start(harness);
-    figures = await measure(queue).finally(() => queue.close?.());
-  });
-  console.error(figures);
-  return figures;
-}
-
 if (import.meta.main) {
   const version = Deno.args.includes("--alone") ? null : rabbitmq.version();
-  const ours = await figuresOf(trilogJobs);
-  const theirs = version === null ? {} : await figuresOf(rabbitJobs);
+  const ours = await withHarness((harness) => trilogJobs(harness).then(measure));
+  const theirs: Figures = version === null
+    ? {}
+    : await withHarness((harness) => rabbitJobs(harness).then(measure));
   const rows = (Object.keys(TITLES) as (keyof Figures)[])
     .map((name) => [TITLES[name], ours[name] ?? "-", theirs[name] ?? "-"]);
-  const table = markdownTable(["", "trilog", `RabbitMQ ${version ?? ""}`], rows);
-  console.log(table);
-  if (version !== null) await writeReadmeTable("work", table, FIGURES);
+  await report(version === null ? null : "work", ["", "trilog", `RabbitMQ ${version ?? ""}`], rows);
 }

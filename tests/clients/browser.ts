@@ -5,15 +5,15 @@ import axe, { type AxeResults } from "axe-core";
 import { type Browser, type BrowserContext, chromium, type Page } from "playwright-core";
 import { PATIENCE_MS } from "../e2e/harness.ts";
 
-export async function withBrowser(path: string, test: (browser: Browser) => Promise<void>) {
+/** By how much a page is wider than its window. */
+export const OVERHANG =
+  "document.documentElement.scrollWidth - document.documentElement.clientWidth";
+
+/** A browser that is closed by `await using`. */
+export function launch(path: string): Promise<Browser> {
   // Chromium's own sandbox does not start for root, as in containers.
   const args = Deno.uid() === 0 ? ["--no-sandbox"] : [];
-  const browser = await chromium.launch({ executablePath: path, args });
-  try {
-    await test(browser);
-  } finally {
-    await browser.close();
-  }
+  return chromium.launch({ executablePath: path, args });
 }
 
 /** Collects what a page complains about: errors, and what its policy forbade. */

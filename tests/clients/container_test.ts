@@ -77,18 +77,10 @@ inContainer.test("where programs may not run nothing is unpacked, and another di
         du -sk ${home} | cut -f 1; exit $status`;
   const run = async (...settings: string[]) => {
     const words = ["-m", "env", "-u", "XDG_CACHE_HOME", `TMPDIR=${root}`, ...settings];
-    const process = harness.startCommand(
-      unshare!,
-      ...words,
-      "sh",
-      "-c",
-      script,
-      harness.binary,
-    );
-    const code = await process.status();
-    const [kibibytes, version] = process.lines("stdout").toReversed();
+    const ended = await harness.runWith(unshare!, [...words, "sh", "-c", script, harness.binary]);
+    const [kibibytes, version] = ended.stdout.trimEnd().split("\n").toReversed();
     assertEquals(Number(kibibytes) < 100, true, `${kibibytes} KiB were left there`);
-    return { code, version, stderr: process.text("stderr") };
+    return { ...ended, version };
   };
   const elsewhere = await run(`HOME=${home}`);
   assertEquals([elsewhere.code, elsewhere.stderr], [0, ""]);

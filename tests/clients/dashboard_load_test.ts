@@ -23,9 +23,10 @@ import {
   metricsMethod,
 } from "../../lib/queue/protocol/mod.ts";
 import { dashboardRoutes } from "../../lib/tools/dashboard/mod.ts";
-import { nowMs, sleep } from "../e2e/harness.ts";
+import { percentOfCore } from "../bench/processor_time.ts";
+import { sleep } from "../e2e/harness.ts";
 import { broker, cluster, partition } from "../queue/manager/status_fixture.ts";
-import { openPage, withBrowser } from "./browser.ts";
+import { launch, openPage } from "./browser.ts";
 import { findChromium } from "../programs.ts";
 
 const PARTITIONS = 1_000;
@@ -100,15 +101,6 @@ async function serveDashboard() {
   return await HttpServer.listen({ host: "127.0.0.1", port: 0, clock: systemClock, handle });
 }
 
-/** Share of a core that this process takes meanwhile, in percent. */
-async function load(): Promise<string> {
-  const { default: process } = await import("node:process");
-  const [startMs, before] = [nowMs(), process.cpuUsage()];
-  await sleep(LOOK_MS);
-  const { user, system } = process.cpuUsage(before);
-  return ((user + system) / 10 / (nowMs() - startMs)).toFixed(1);
-}
-
 /** Tasks that keep the page from answering for more than 50 ms. */
 const WATCH_TASKS = `globalThis.longest = 0;
   new PerformanceObserver((list) => {
@@ -126,36 +118,35 @@ Deno.test({
   fn: async () => {
     const server = await serveDashboard();
     try {
-      await withBrowser(path!, async (browser) => {
-        const url = `http://${server.address}/`;
-        const { page, errors } = await openPage(await browser.newContext(), url);
-        await page.waitForSelector(".column");
-        await page.click("button:text('Show')");
-        await page.waitForFunction(`document.querySelectorAll(".column").length === ${PARTITIONS}`);
-        await page.evaluate(WATCH_TASKS);
-        const session = await page.context().newCDPSession(page);
-        await session.send("Performance.enable");
-        const scriptMs = async () => {
-          const { metrics } = await session.send("Performance.getMetrics");
-          return metrics.find(({ name }) => name === "ScriptDuration")!.value * 1_000;
-        };
-        for (const view of ["", "topics/many/0"]) {
-          await page.goto(`${url}#/${view}`);
-          await sleep(1_000);
-          const before = await scriptMs();
-          const manager = await load();
-          const scripts = ((await scriptMs() - before) / LOOK_MS * 100).toFixed(1);
-          const longest = await page.evaluate("Math.round(longest)");
-          console.log(
-            `${view || "overview"}: scripts take ${scripts} % of a core, the longest task ` +
-              `${longest} ms; the manager ${manager} %`,
-          );
-        }
-        await page.click("text=Topics");
-        await page.waitForSelector("h1:text('Topics')", { state: "attached" });
-        // There are no messages behind these partitions.
-        assertEquals(errors.filter((error) => !error.includes("400 (Bad Request)")), []);
-      });
+      await using browser = await launch(path!);
+      const url = `http://${server.address}/`;
+      const { page, errors } = await openPage(await browser.newContext(), url);
+      await page.waitForSelector(".column");
+      await page.click("button:text('Show')");
+      await page.waitForFunction(`document.querySelectorAll(".column").length === ${PARTITIONS}`);
+      await page.evaluate(WATCH_TASKS);
+      const session = await page.context().newCDPSession(page);
+      await session.send("Performance.enable");
+      const scriptMs = async () => {
+        const { metrics } = await session.send("Performance.getMetrics");
+        return metrics.find(({ name }) => name === "ScriptDuration")!.value * 1_000;
+      };
+      for (const view of ["", "topics/many/0"]) {
+        await page.goto(`${url}#/${view}`);
+        await sleep(1_000);
+        const before = await scriptMs();
+        const manager = (await percentOfCore([Deno.pid], LOOK_MS)).toFixed(1);
+        const scripts = ((await scriptMs() - before) / LOOK_MS * 100).toFixed(1);
+        const longest = await page.evaluate("Math.round(longest)");
+        console.log(
+          `${view || "overview"}: scripts take ${scripts} % of a core, the longest task ` +
+            `${longest} ms; the manager ${manager} %`,
+        );
+      }
+      await page.click("text=Topics");
+      await page.waitForSelector("h1:text('Topics')", { state: "attached" });
+      // There are no messages behind these partitions.
+      assertEquals(errors.filter((error) => !error.includes("400 (Bad Request)")), []);
     } finally {
       server.closeNow();
       await server.close();

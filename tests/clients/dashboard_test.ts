@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { assertAccessible, openPage, withBrowser } from "./browser.ts";
+import { assertAccessible, launch, openPage, OVERHANG } from "./browser.ts";
 import { findChromium } from "../programs.ts";
 import { eventually, nowMs, PATIENCE_MS, skippedIf } from "../e2e/harness.ts";
 import { ask } from "../e2e/http_client.ts";
@@ -10,7 +10,6 @@ import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
 
 const path = findChromium();
 const inBrowser = skippedIf(path === null);
-const OVERHANG = "document.documentElement.scrollWidth - document.documentElement.clientWidth";
 const VIEWS = [
   "",
   "history",
@@ -33,68 +32,67 @@ inBrowser.test("every view, in both themes and a narrow window, is without error
   const work = ["work", "logs", "--group", "mail", "--max", "1"];
   await harness.run([...work, "--bootstrap", cluster.bootstrap, "--", "true"]);
   const { http } = cluster.managers[0];
-  await withBrowser(path!, async (browser) => {
-    for (const colorScheme of ["light", "dark"] as const) {
-      const viewport = colorScheme === "light"
-        ? { width: 1280, height: 800 }
-        : { width: 380, height: 700 };
-      const context = await browser.newContext({ colorScheme, viewport });
-      for (const view of VIEWS) {
-        const { page, errors } = await openPage(context, `http://${http}/#/${view}`);
-        await page.waitForSelector("main.live section, main.live .note");
-        if (view.includes("/")) {
-          await page.waitForSelector("main.live section:nth-of-type(2) table");
-        }
-        const what = `${view} in ${colorScheme}`;
-        await assertAccessible(page, what);
-        const overhang = await page.evaluate(OVERHANG);
-        assertEquals([errors, overhang], [[], 0], what);
-        await page.close();
+  await using browser = await launch(path!);
+  for (const colorScheme of ["light", "dark"] as const) {
+    const viewport = colorScheme === "light"
+      ? { width: 1280, height: 800 }
+      : { width: 380, height: 700 };
+    const context = await browser.newContext({ colorScheme, viewport });
+    for (const view of VIEWS) {
+      const { page, errors } = await openPage(context, `http://${http}/#/${view}`);
+      await page.waitForSelector("main.live section, main.live .note");
+      if (view.includes("/")) {
+        await page.waitForSelector("main.live section:nth-of-type(2) table");
       }
-      await context.close();
+      const what = `${view} in ${colorScheme}`;
+      await assertAccessible(page, what);
+      const overhang = await page.evaluate(OVERHANG);
+      assertEquals([errors, overhang], [[], 0], what);
+      await page.close();
     }
-    const context = await browser.newContext();
-    const { page } = await openPage(context, `http://${http}/#/topics/logs/0`);
-    await page.waitForSelector(".messages pre");
-    assert((await page.textContent(".messages pre"))!.startsWith("line "));
-    // Only the last entries are shown, and each new leader has written one meanwhile.
-    await cluster.done(["produce", "logs", "--partition", "0"], "the last\n");
-    await page.goto(`http://${http}/#/raft/logs/0`);
-    await page.waitForSelector(".node.leader");
-    await page.waitForSelector(".entries:has-text('1 message at offset 500')");
-    await page.click("text=Pause");
-    await page.click("text=Step back");
-    await page.goto(`http://${http}/#/operations`);
-    await page.click("form:has(select[name=broker]) button");
-    const plan = await page.textContent(".plan");
-    assert(plan!.includes("trilog cluster drain b1"), plan!);
-    const lead = "section:has-text('Choose a leader')";
-    await page.fill(`${lead} input[name=partition]`, "0");
-    await page.selectOption(`${lead} select[name=broker]`, "b2");
-    await page.click(`${lead} form button`);
-    const transfer = await page.textContent(`${lead} .plan`);
-    assert(transfer!.includes("trilog cluster move logs/0 --to b2,"), transfer!);
-    await page.click(`${lead} .plan button.main`);
-    assert((await page.textContent(`${lead} .note.done`))!.includes("b2 is to lead logs/0"));
-    const reset = "section:has-text('Reset a group')";
-    await page.selectOption(`${reset} select[name=group]`, "billing");
-    await page.click(`${reset} form button`);
-    const rewind = await page.textContent(`${reset} .plan`);
-    assert(rewind!.includes("trilog group reset billing --topic logs --to earliest"), rewind!);
-    await page.click(`${reset} .plan button.main`);
-    const done = await page.textContent(`${reset} .note`);
-    assert(done!.includes("Group billing was reset in 4 partitions"), done!);
-    const place = "section:has-text('Place a partition')";
-    await page.fill(`${place} input[name=partition]`, "1");
-    await page.fill(`${place} input[name=to]`, "b3,b1,b2");
-    await page.click(`${place} form button`);
-    await page.click(`${place} .plan button.main`);
-    assert((await page.textContent(`${place} .note`))!.includes("logs/1 is on its way"));
-    await page.click("section:has-text('Even out the load') form button");
-    await page.click("section:has-text('Even out the load') .plan button.main");
-    const evened = await page.textContent("section:has-text('Even out the load') .note.done");
-    assert(evened!.includes("partitions are moving"), evened!);
-  });
+    await context.close();
+  }
+  const context = await browser.newContext();
+  const { page } = await openPage(context, `http://${http}/#/topics/logs/0`);
+  await page.waitForSelector(".messages pre");
+  assert((await page.textContent(".messages pre"))!.startsWith("line "));
+  // Only the last entries are shown, and each new leader has written one meanwhile.
+  await cluster.done(["produce", "logs", "--partition", "0"], "the last\n");
+  await page.goto(`http://${http}/#/raft/logs/0`);
+  await page.waitForSelector(".node.leader");
+  await page.waitForSelector(".entries:has-text('1 message at offset 500')");
+  await page.click("text=Pause");
+  await page.click("text=Step back");
+  await page.goto(`http://${http}/#/operations`);
+  await page.click("form:has(select[name=broker]) button");
+  const plan = await page.textContent(".plan");
+  assert(plan!.includes("trilog cluster drain b1"), plan!);
+  const lead = "section:has-text('Choose a leader')";
+  await page.fill(`${lead} input[name=partition]`, "0");
+  await page.selectOption(`${lead} select[name=broker]`, "b2");
+  await page.click(`${lead} form button`);
+  const transfer = await page.textContent(`${lead} .plan`);
+  assert(transfer!.includes("trilog cluster move logs/0 --to b2,"), transfer!);
+  await page.click(`${lead} .plan button.main`);
+  assert((await page.textContent(`${lead} .note.done`))!.includes("b2 is to lead logs/0"));
+  const reset = "section:has-text('Reset a group')";
+  await page.selectOption(`${reset} select[name=group]`, "billing");
+  await page.click(`${reset} form button`);
+  const rewind = await page.textContent(`${reset} .plan`);
+  assert(rewind!.includes("trilog group reset billing --topic logs --to earliest"), rewind!);
+  await page.click(`${reset} .plan button.main`);
+  const done = await page.textContent(`${reset} .note`);
+  assert(done!.includes("Group billing was reset in 4 partitions"), done!);
+  const place = "section:has-text('Place a partition')";
+  await page.fill(`${place} input[name=partition]`, "1");
+  await page.fill(`${place} input[name=to]`, "b3,b1,b2");
+  await page.click(`${place} form button`);
+  await page.click(`${place} .plan button.main`);
+  assert((await page.textContent(`${place} .note`))!.includes("logs/1 is on its way"));
+  await page.click("section:has-text('Even out the load') form button");
+  await page.click("section:has-text('Even out the load') .plan button.main");
+  const evened = await page.textContent("section:has-text('Even out the load') .note.done");
+  assert(evened!.includes("partitions are moving"), evened!);
 });
 
 inBrowser.test("killed brokers and managers show at once, in more tabs than a browser has connections", async (harness) => {
@@ -102,62 +100,55 @@ inBrowser.test("killed brokers and managers show at once, in more tabs than a br
   const managerFlags = ["--time-to-dead", "10m"];
   const cluster = await QueueCluster.started(harness, { http: true, managerFlags });
   const { http, process } = cluster.managers[0];
-  await withBrowser(path!, async (browser) => {
-    const context = await browser.newContext();
-    const tabs = [];
-    for (let tab = 0; tab < 8; tab += 1) tabs.push(await openPage(context, `http://${http}/`));
-    for (const { page } of tabs) await page.waitForSelector(".headline.fine");
-    const killedMs = nowMs();
-    cluster.brokers[1].process.signal("SIGKILL");
-    await tabs[7].page.waitForSelector(".headline.suspect:has-text('Broker b2 may be down')");
-    console.log(`suspect after ${Math.round(nowMs() - killedMs)} ms`);
-    const history = (await openPage(context, `http://${http}/#/history`)).page;
-    await history.waitForSelector(".timeline .down");
-    // The last moment that is kept may be one of a server that was slow.
-    await eventually("the past to have it", async () => {
-      for (const key of ["End", "ArrowLeft"]) await history.press(".timeline svg", key);
-      assertMatch((await history.textContent(".headline"))!, /\d: .*Broker b2 may be down/s);
-      return true;
-    }, 2 * PATIENCE_MS);
-    await history.close();
-    for (const { process } of cluster.managers.slice(1)) process.signal("SIGKILL");
-    await tabs[7].page.waitForSelector(".headline:has-text('The managers have no majority')");
-    await tabs[7].page.goto(`http://${http}/#/raft`);
-    await tabs[7].page.waitForSelector(".node.gone >> nth=1");
-    process.signal("SIGKILL");
-    await tabs[0].page.waitForSelector(".banner");
-    assert((await tabs[0].page.textContent(".banner"))!.includes("m1 does not answer"));
-    const other = await tabs[0].page.getAttribute(".banner a", "href");
-    assertEquals(other, `http://${cluster.managers[1].http}/`);
-  });
+  await using browser = await launch(path!);
+  const context = await browser.newContext();
+  const tabs = [];
+  for (let tab = 0; tab < 8; tab += 1) tabs.push(await openPage(context, `http://${http}/`));
+  for (const { page } of tabs) await page.waitForSelector(".headline.fine");
+  const killedMs = nowMs();
+  cluster.brokers[1].process.signal("SIGKILL");
+  await tabs[7].page.waitForSelector(".headline.suspect:has-text('Broker b2 may be down')");
+  console.log(`suspect after ${Math.round(nowMs() - killedMs)} ms`);
+  const history = (await openPage(context, `http://${http}/#/history`)).page;
+  await history.waitForSelector(".timeline .down");
+  // The last moment that is kept may be one of a server that was slow.
+  await eventually("the past to have it", async () => {
+    for (const key of ["End", "ArrowLeft"]) await history.press(".timeline svg", key);
+    assertMatch((await history.textContent(".headline"))!, /\d: .*Broker b2 may be down/s);
+    return true;
+  }, 2 * PATIENCE_MS);
+  await history.close();
+  for (const { process } of cluster.managers.slice(1)) process.signal("SIGKILL");
+  await tabs[7].page.waitForSelector(".headline:has-text('The managers have no majority')");
+  await tabs[7].page.goto(`http://${http}/#/raft`);
+  await tabs[7].page.waitForSelector(".node.gone >> nth=1");
+  process.signal("SIGKILL");
+  await tabs[0].page.waitForSelector(".banner");
+  assert((await tabs[0].page.textContent(".banner"))!.includes("m1 does not answer"));
+  const other = await tabs[0].page.getAttribute(".banner a", "href");
+  assertEquals(other, `http://${cluster.managers[1].http}/`);
 });
 
 inBrowser.test("with a token the page asks for it once, and keeps only a cookie that scripts cannot read", async (harness) => {
   const file = join(harness.temporaryDirectory(), "token");
   Deno.writeTextFileSync(file, "s3cret", { mode: 0o600 });
-  const flags = ["--token-file", file];
-  const cluster = new QueueCluster(harness, {
-    http: true,
-    managers: 1,
-    brokers: 0,
-    managerFlags: flags,
-  });
+  const managerFlags = ["--token-file", file];
+  const cluster = new QueueCluster(harness, { http: true, managers: 1, brokers: 0, managerFlags });
   const { http, process } = cluster.managers[0];
   await process.line("stderr", /serving HTTP/);
   assertEquals((await ask(http!, "GET /dashboard/events")).http, 401);
-  await withBrowser(path!, async (browser) => {
-    const context = await browser.newContext();
-    const { page } = await openPage(context, `http://${http}/`);
-    await page.fill("input[name=token]", "wrong");
-    await page.click(".signin button");
-    await page.waitForSelector(".signin .note.failed");
-    // Clients have a token of their own, made from that of the servers.
-    const { stdout } = await harness.run(["token", "client", "--token-file", file]);
-    await page.fill("input[name=token]", stdout.trim());
-    await page.click(".signin button");
-    await page.waitForSelector("main.live .headline");
-    assertEquals(await page.evaluate("document.cookie"), "");
-    await page.reload();
-    await page.waitForSelector("main.live .headline");
-  });
+  await using browser = await launch(path!);
+  const context = await browser.newContext();
+  const { page } = await openPage(context, `http://${http}/`);
+  await page.fill("input[name=token]", "wrong");
+  await page.click(".signin button");
+  await page.waitForSelector(".signin .note.failed");
+  // Clients have a token of their own, made from that of the servers.
+  const { stdout } = await harness.run(["token", "client", "--token-file", file]);
+  await page.fill("input[name=token]", stdout.trim());
+  await page.click(".signin button");
+  await page.waitForSelector("main.live .headline");
+  assertEquals(await page.evaluate("document.cookie"), "");
+  await page.reload();
+  await page.waitForSelector("main.live .headline");
 });

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { assertAccessible, openPage, withBrowser } from "./browser.ts";
+import { assertAccessible, launch, openPage } from "./browser.ts";
 import { findChromium } from "../programs.ts";
 import { AtmCluster } from "../e2e/atm_cluster.ts";
 import { type Running, skippedIf } from "../e2e/harness.ts";
@@ -21,26 +21,25 @@ inBrowser.test("an ATM with --http shows its Raft group, and says what to do whe
   const cluster = await AtmCluster.start(harness, 3, ["--http", "127.0.0.1:0"]);
   await cluster.at("a1").eventually("deposit alice 5");
   const url = await pageOf(cluster.process("a1"));
-  await withBrowser(path!, async (browser) => {
-    for (const colorScheme of ["light", "dark"] as const) {
-      const viewport = { width: colorScheme === "light" ? 1280 : 380, height: 800 };
-      const context = await browser.newContext({ colorScheme, viewport });
-      const { page, errors } = await openPage(context, url);
-      await page.waitForSelector(".node.leader");
-      await page.waitForSelector(".entries:has-text('deposit 5.00 to alice')");
-      await assertAccessible(page, colorScheme);
-      assertEquals(errors, []);
-      await context.close();
-    }
-    const { page } = await openPage(await browser.newContext(), url);
-    await page.waitForSelector(".headline.fine");
-    await cluster.kill("a2", "a3");
-    const headline = await page.textContent(
-      ".headline.trouble:has-text('There is no majority: 2 of 3 nodes are needed')",
-    );
-    const { findings } = await cluster.at("a1").done("explain");
-    assert(headline!.includes(findings[0].text), "the page and the command say the same");
-  });
+  await using browser = await launch(path!);
+  for (const colorScheme of ["light", "dark"] as const) {
+    const viewport = { width: colorScheme === "light" ? 1280 : 380, height: 800 };
+    const context = await browser.newContext({ colorScheme, viewport });
+    const { page, errors } = await openPage(context, url);
+    await page.waitForSelector(".node.leader");
+    await page.waitForSelector(".entries:has-text('deposit 5.00 to alice')");
+    await assertAccessible(page, colorScheme);
+    assertEquals(errors, []);
+    await context.close();
+  }
+  const { page } = await openPage(await browser.newContext(), url);
+  await page.waitForSelector(".headline.fine");
+  await cluster.kill("a2", "a3");
+  const headline = await page.textContent(
+    ".headline.trouble:has-text('There is no majority: 2 of 3 nodes are needed')",
+  );
+  const { findings } = await cluster.at("a1").done("explain");
+  assert(headline!.includes(findings[0].text), "the page and the command say the same");
 });
 
 inBrowser.test("a store's node shows its entries after a login with the token, and when it is gone itself", async (harness) => {
@@ -50,27 +49,22 @@ inBrowser.test("a store's node shows its entries after a login with the token, a
   // With leases the leader goes on sending heartbeats.
   const flags = ["--http", "127.0.0.1:0", "--reads", "lease", ...login];
   const cluster = await KvCluster.start(harness, 3, flags);
-  const set = await cluster.run(["k1"], ["set", "color", "blue"], [
-    ...login,
-    "--timeout",
-    "60s",
-  ]);
+  const set = await cluster.run(["k1"], ["set", "color", "blue"], [...login, "--timeout", "60s"]);
   assertEquals([set.stdout, set.code], ["ok\n", 0], set.stderr);
   const client = await harness.run(["token", "client", ...login]);
-  await withBrowser(path!, async (browser) => {
-    const url = await pageOf(cluster.process("k1"));
-    const { page } = await openPage(await browser.newContext(), url);
-    await page.fill("input[name=token]", client.stdout.trim());
-    await page.click(".signin button");
-    await page.waitForSelector(".headline.fine");
-    await page.waitForSelector(".entries :text('set \"color\" to 4 bytes')");
-    // Elections and entries are not lost among heartbeats, which are shown when asked for.
-    await page.waitForSelector(".feed :text('is leader in term')");
-    const beats = () => page.locator(".feed li", { hasText: "heartbeat" }).count();
-    assertEquals(await beats(), 0);
-    await page.check("label:has-text('Heartbeats') input");
-    await page.waitForSelector(".feed :text('heartbeat request')");
-    await cluster.kill("k1");
-    await page.waitForSelector(".banner:has-text('k1 does not answer')");
-  });
+  await using browser = await launch(path!);
+  const url = await pageOf(cluster.process("k1"));
+  const { page } = await openPage(await browser.newContext(), url);
+  await page.fill("input[name=token]", client.stdout.trim());
+  await page.click(".signin button");
+  await page.waitForSelector(".headline.fine");
+  await page.waitForSelector(".entries :text('set \"color\" to 4 bytes')");
+  // Elections and entries are not lost among heartbeats, which are shown when asked for.
+  await page.waitForSelector(".feed :text('is leader in term')");
+  const beats = () => page.locator(".feed li", { hasText: "heartbeat" }).count();
+  assertEquals(await beats(), 0);
+  await page.check("label:has-text('Heartbeats') input");
+  await page.waitForSelector(".feed :text('heartbeat request')");
+  await cluster.kill("k1");
+  await page.waitForSelector(".banner:has-text('k1 does not answer')");
 });

@@ -73,6 +73,5 @@ export function startConsumer(
   servers: string,
   group: string,
 ): Running {
-  const [command, ...args] = consumerWords(client, servers, group);
-  return harness.startCommand(command, ...args);
+  return harness.startCommand(...consumerWords(client, servers, group));
 }

@@ -1,8 +1,8 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import kafkajs from "kafkajs/index.js";
-import { describeGroup, settled } from "../e2e/group_members.ts";
+import { allCommitted, describeGroup, settled } from "../e2e/group_members.ts";
 import { eventually, type Harness, processes, skippedIf } from "../e2e/harness.ts";
+import { kafkaOf, withAdmin } from "./kafka/kafkajs_client.ts";
 import { presentClients, startConsumer } from "./kafka_consumers.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 
@@ -12,7 +12,7 @@ const PATIENCE_MS = 90_000;
 
 async function started(harness: Harness) {
   const cluster = await QueueCluster.withTopic(harness, PARTITIONS);
-  const servers = cluster.brokers.map(({ address }) => address);
+  const servers = cluster.brokerAddresses;
   let sent = 0;
   const produce = async (count: number) => {
     // Keys spread them over all partitions.
@@ -23,13 +23,6 @@ async function started(harness: Harness) {
   return { cluster, servers, produce, sent: () => sent };
 }
 
-async function allCommitted(cluster: QueueCluster, group: string): Promise<void> {
-  await eventually("all of it to be committed", async () => {
-    const { partitions } = await describeGroup(cluster, group);
-    return partitions.every(({ lag }) => lag === 0);
-  });
-}
-
 /** A member for each name in `clients` joins; the first is killed, and the others take over. */
 async function shareAndReplace(
   harness: Harness,
@@ -38,7 +31,7 @@ async function shareAndReplace(
   clients: readonly string[],
 ): Promise<void> {
   await produce(300);
-  const members = clients.map((client) => startConsumer(harness, client, servers.join(","), group));
+  const members = clients.map((client) => startConsumer(harness, client, servers, group));
   const seen = () => new Set(members.flatMap((member) => member.lines("stdout")));
   const allSeen = () => eventually("every message", () => seen().size === sent(), PATIENCE_MS);
   await settled(cluster, group, clients.length);
@@ -49,8 +42,7 @@ async function shareAndReplace(
   await killed.kill();
   await produce(300);
   await allSeen();
-  const { members: left } = await settled(cluster, group, others.length);
-  assertEquals(left.length, others.length);
+  await settled(cluster, group, others.length);
   await allCommitted(cluster, group);
   await Promise.all(others.map((member) => member.kill()));
 }
@@ -75,7 +67,7 @@ processes.test("three members of each Kafka client share a group; one that is ki
 withConfluent.test("a group of fifty members divides its partitions, and again when one leaves", async (harness) => {
   const { cluster, servers } = await started(harness);
   await cluster.createTopic("crowd", 50);
-  const connection = JSON.stringify({ servers: servers.join(","), login: null });
+  const connection = JSON.stringify({ servers, login: null });
   const program = join(import.meta.dirname!, "kafka/confluent_client.py");
   const crowd = harness.startCommand(confluent!, program, "crowd", connection, "crowd", "50");
   const { text } = await crowd.line("stdout", /^50 members: /, { patienceMs: PATIENCE_MS });
@@ -86,11 +78,7 @@ processes.test("kafkajs goes on where the group was, also while a broker and a m
   const { cluster, servers, produce, sent } = await started(harness);
   await produce(200);
   const seen = new Set<string>();
-  const kafka = new kafkajs.Kafka({
-    clientId: "test",
-    brokers: servers,
-    logLevel: kafkajs.logLevel.NOTHING,
-  });
+  const kafka = kafkaOf(servers);
   const fetches = { maxWaitTimeInMs: 500 };
   const consumer = kafka.consumer({ groupId: "js", heartbeatInterval: 500, ...fetches });
   harness.defer(() => consumer.disconnect());
@@ -98,7 +86,7 @@ processes.test("kafkajs goes on where the group was, also while a broker and a m
   await consumer.subscribe({ topic: "t", fromBeginning: true });
   await consumer.run({
     autoCommitInterval: 200,
-    eachMessage: ({ partition, message }: { partition: number; message: { offset: string } }) => {
+    eachMessage: ({ partition, message }) => {
       seen.add(`${partition} ${message.offset}`);
       return Promise.resolve();
     },
@@ -121,10 +109,8 @@ processes.test("kafkajs goes on where the group was, also while a broker and a m
   const rest = await cluster.done(["consume", "t", "--group", "js"]);
   assertEquals(rest.split("\n").length - 1, 50, "trilog's own client goes on there");
   await cluster.done(["group", "reset", "js", "--topic", "t", "--to", "earliest"]);
-  const admin = kafka.admin();
-  harness.defer(() => admin.disconnect());
-  await admin.connect();
-  const [{ partitions }] = await admin.fetchOffsets({ groupId: "js", topics: ["t"] });
+  const wanted = { groupId: "js", topics: ["t"] };
+  const [{ partitions }] = await withAdmin(kafka, (admin) => admin.fetchOffsets(wanted));
   assertEquals(partitions.length, PARTITIONS);
-  assert(partitions.every(({ offset }: { offset: string }) => offset === "0"));
+  assert(partitions.every(({ offset }) => offset === "0"));
 });

@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { settled } from "../e2e/group_members.ts";
-import { eventually, type Harness, type Running, skippedIf } from "../e2e/harness.ts";
+import { eventually, skippedIf } from "../e2e/harness.ts";
 import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
 import { Connect } from "./kafka/connect.ts";
 import { answerOf, findJavaPrograms, START_MS } from "./kafka/java.ts";
@@ -11,15 +11,11 @@ import { answerOf, findJavaPrograms, START_MS } from "./kafka/java.ts";
 const java = await findJavaPrograms();
 const withJava = skippedIf(java === null);
 
-function start(harness: Harness, ...words: readonly string[]): Running {
-  const [program, ...args] = [...java!, ...words];
-  return harness.startCommand(program, ...args);
-}
-
 withJava.test("Kafka Streams counts words and windows, and restores its state", async (harness) => {
   const cluster = await QueueCluster.started(harness);
   const servers = cluster.brokerAddresses;
-  const count = () => start(harness, "WordCount", servers, harness.temporaryDirectory());
+  const count = () =>
+    harness.startCommand(...java!, "WordCount", servers, harness.temporaryDirectory());
   await cluster.createTopic("lines", 3);
   await cluster.createTopic("totals");
   await cluster.done(["produce", "lines"], "a b a\nb c\na\n");
@@ -65,10 +61,12 @@ withJava.test("consumers have the servers divide partitions, while a broker is k
   Deno.writeTextFileSync(properties, settings.join("\n"));
   const ofGroup = ["--bootstrap-server", servers, "--group", "g", "--command-config", properties];
   const consume = () =>
-    start(
-      harness,
+    harness.startCommand(
+      ...java!,
       "org.apache.kafka.tools.consumer.ConsoleConsumer",
-      ...[...ofGroup, "--topic", "t"],
+      ...ofGroup,
+      "--topic",
+      "t",
     );
   await cluster.createTopic("t", 6);
   let sent = 0;
@@ -81,17 +79,13 @@ withJava.test("consumers have the servers divide partitions, while a broker is k
   const seen = () => new Set(consumers.flatMap((one) => one.lines("stdout")));
   const allSeen = () => eventually("every message", () => seen().size === sent, START_MS);
   const shared = (count: number) =>
-    eventually(
-      `${count} members`,
-      () => settled(cluster, "g", count).catch(() => null),
-      START_MS,
-    );
+    eventually(`${count} members`, () => settled(cluster, "g", count), START_MS);
   await produce();
   await shared(2);
   await produce();
   await allSeen();
   const tool = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
-  const described = start(harness, tool, ...ofGroup, "--describe", "--state");
+  const described = harness.startCommand(...java!, tool, ...ofGroup, "--describe", "--state");
   assertEquals(await described.status(START_MS), 0, described.text("stderr"));
   assertMatch(described.text("stdout"), /uniform +Stable .*2/);
   await cluster.brokers[0].process.kill();

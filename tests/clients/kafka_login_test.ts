@@ -2,9 +2,8 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-// @ts-types="kafkajs/types/index.d.ts"
-import kafkajs from "kafkajs/index.js";
-import { eventually, type Finished, type Harness, withHarness } from "../e2e/harness.ts";
+import { eventually, type Finished, type Harness, processes } from "../e2e/harness.ts";
+import { kafkaOf, withAdmin } from "./kafka/kafkajs_client.ts";
 import { presentClients } from "./kafka_consumers.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 
@@ -52,81 +51,67 @@ async function kcat(
   // Without a login it tries until this time is over.
   const timeout = `message.timeout.ms=${mechanism === null ? 8_000 : 50_000}`;
   const flags = ["-P", "-t", topic, "-X", timeout, ...login];
-  const process = harness.startCommand(program, "-b", servers, ...flags);
-  await process.write(`by ${mechanism}\n`);
-  await process.endInput();
-  const code = await process.status(60_000);
-  return { code, stdout: process.text("stdout"), stderr: process.text("stderr") };
+  return await harness.runWith(program, ["-b", servers, ...flags], `by ${mechanism}\n`);
+}
+
+function loggedIn(servers: string, username: string, mechanism = "plain") {
+  const sasl = { mechanism: mechanism as "plain", username, password: "pencil-case" };
+  return kafkaOf(servers, { sasl });
 }
 
 /** Whether a user can make the topic `made` by Kafka's protocol. */
-async function creates(servers: string, username: string): Promise<boolean> {
-  const admin = new kafkajs.Kafka({
-    brokers: servers.split(","),
-    logLevel: kafkajs.logLevel.NOTHING,
-    sasl: { mechanism: "plain", username, password: "pencil-case" },
-  }).admin();
-  await admin.connect();
-  try {
-    return await admin.createTopics({ topics: [{ topic: "made" }] });
-  } catch {
-    return false;
-  } finally {
-    await admin.disconnect();
-  }
+function creates(servers: string, username: string): Promise<boolean> {
+  const made = { topics: [{ topic: "made" }] };
+  return withAdmin(
+    loggedIn(servers, username),
+    (admin) => admin.createTopics(made).catch(() => false),
+  );
 }
 
 const MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"];
 
-Deno.test("Kafka clients log in by each mechanism, and get no further than their rights", async () => {
+processes.test("Kafka clients log in by each mechanism, and get no further than their rights", async (harness) => {
   const present = presentClients();
-  await withHarness(async (harness) => {
-    const { cluster, servers, asRoot } = await started(harness);
-    const written: string[] = [];
-    const [program, python] = [present.get("kcat"), present.get("python3-kafka")];
-    if (program !== undefined) {
-      const send = kcat.bind(null, harness, program, servers);
-      for (const mechanism of MECHANISMS) {
-        const { code, stderr } = await send(mechanism, "pencil-case", "orders");
-        assertEquals([code, stderr], [0, ""]);
-        written.push(`by ${mechanism}`);
-      }
-      const outsider = await send("SCRAM-SHA-256", "pencil-case", "secrets");
-      assertStringIncludes(outsider.stderr, "Topic authorization failed");
-      const guest = await send("SCRAM-SHA-256", "guess", "orders");
-      assertStringIncludes(guest.stderr, "the user or password is wrong");
-      assert((await send(null, "", "orders")).code !== 0);
-    }
-    if (python !== undefined) {
-      for (const mechanism of MECHANISMS) {
-        const words = [servers, "orders", mechanism, "shop", "pencil-case"];
-        const process = harness.startCommand(python, "-c", pythonProgram, ...words);
-        assertEquals([await process.status(60_000), process.text("stderr")], [0, ""]);
-        written.push(`by ${mechanism}`);
-      }
-    }
-    for (const mechanism of ["plain", "scram-sha-256", "scram-sha-512"] as const) {
-      const kafka = new kafkajs.Kafka({
-        brokers: servers.split(","),
-        logLevel: kafkajs.logLevel.NOTHING,
-        sasl: { mechanism: mechanism as "plain", username: "shop", password: "pencil-case" },
-      });
-      const producer = kafka.producer();
-      await producer.connect();
-      await producer.send({ topic: "orders", messages: [{ value: `by ${mechanism}` }] });
-      await producer.disconnect();
+  const { cluster, servers, asRoot } = await started(harness);
+  const written: string[] = [];
+  const [program, python] = [present.get("kcat"), present.get("python3-kafka")];
+  if (program !== undefined) {
+    const send = kcat.bind(null, harness, program, servers);
+    for (const mechanism of MECHANISMS) {
+      const { code, stderr } = await send(mechanism, "pencil-case", "orders");
+      assertEquals([code, stderr], [0, ""]);
       written.push(`by ${mechanism}`);
     }
-    const stored = await cluster.done(["consume", "orders", ...asRoot]);
-    assertEquals(stored.trimEnd().split("\n"), written);
+    const outsider = await send("SCRAM-SHA-256", "pencil-case", "secrets");
+    assertStringIncludes(outsider.stderr, "Topic authorization failed");
+    const guest = await send("SCRAM-SHA-256", "guess", "orders");
+    assertStringIncludes(guest.stderr, "the user or password is wrong");
+    assert((await send(null, "", "orders")).code !== 0);
+  }
+  if (python !== undefined) {
+    for (const mechanism of MECHANISMS) {
+      const words = [servers, "orders", mechanism, "shop", "pencil-case"];
+      const process = harness.startCommand(python, "-c", pythonProgram, ...words);
+      assertEquals([await process.status(60_000), process.text("stderr")], [0, ""]);
+      written.push(`by ${mechanism}`);
+    }
+  }
+  for (const mechanism of ["plain", "scram-sha-256", "scram-sha-512"] as const) {
+    const producer = loggedIn(servers, "shop", mechanism).producer();
+    await producer.connect();
+    await producer.send({ topic: "orders", messages: [{ value: `by ${mechanism}` }] });
+    await producer.disconnect();
+    written.push(`by ${mechanism}`);
+  }
+  const stored = await cluster.done(["consume", "orders", ...asRoot]);
+  assertEquals(stored.trimEnd().split("\n"), written);
 
-    assertEquals([await creates(servers, "shop"), await creates(servers, "root")], [false, true]);
-    await eventually("both acts in the audit log, under the users' names", async () => {
-      const audit = ["cluster", "audit", "--last", "100", "--json", ...asRoot];
-      const acts = (await cluster.done(audit)).trim().split("\n").map((line) => JSON.parse(line));
-      const lines = acts.map(({ who, act, outcome }) => `${who}: ${act}: ${outcome}`);
-      return lines.includes("shop: manager.create_topic (admin made): not_authorized") &&
-        lines.includes("root: create topic made, partitions: 4: done");
-    });
+  assertEquals([await creates(servers, "shop"), await creates(servers, "root")], [false, true]);
+  await eventually("both acts in the audit log, under the users' names", async () => {
+    const audit = ["cluster", "audit", "--last", "100", "--json", ...asRoot];
+    const acts = (await cluster.done(audit)).trim().split("\n").map((line) => JSON.parse(line));
+    const lines = acts.map(({ who, act, outcome }) => `${who}: ${act}: ${outcome}`);
+    return lines.includes("shop: manager.create_topic (admin made): not_authorized") &&
+      lines.includes("root: create topic made, partitions: 4: done");
   });
 });

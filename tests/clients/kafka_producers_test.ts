@@ -16,32 +16,25 @@ async function started(harness: Harness) {
   return { cluster, clients: await kafkaClients(harness, { servers, login: null }) };
 }
 
+type ByKey = Partial<Record<string, string[]>>;
+
 /** The values that a client wrote to a topic by key, as trilog's own client reads them. */
 async function valuesByKey(
   cluster: QueueCluster,
   client: KafkaClient,
   topic: string,
-): Promise<Map<string, string[]>> {
-  const values = new Map<string, string[]>();
-  const lines = await cluster.done(["consume", topic, "--format", "%k %s\n"]);
-  for (const line of withoutRepeats(client, lines.trimEnd().split("\n"))) {
-    const [key, ...words] = line.split(" ");
-    const own = values.get(key) ?? [];
-    own.push(words.join(" "));
-    values.set(key, own);
-  }
-  return values;
+): Promise<ByKey> {
+  const printed = await cluster.done(["consume", topic, "--format", "%k %s\n"]);
+  return byKey(withoutRepeats(client, printed.trimEnd().split("\n")));
 }
 
 /** What `count` messages are for each key, in order. */
-function expectedByKey(count: number): Map<string, string[]> {
-  const numbers = Array.from({ length: count }, (_, at) => at);
-  const byKey = Map.groupBy(numbers, (number) => String(number % KEYS));
-  return new Map([...byKey].map(([key, own]) => [key, own.map((number) => `line ${number}`)]));
+function expectedByKey(count: number): ByKey {
+  return byKey(Array.from({ length: count }, (_, number) => `${number % KEYS} line ${number}`));
 }
 
-function sorted(values: Map<string, string[]>): [string, string[]][] {
-  return [...values].sort(([left], [right]) => Number(left) - Number(right));
+function byKey(lines: readonly string[]): ByKey {
+  return Object.groupBy(lines, (line) => line.split(" ")[0]);
 }
 
 processes.test("what Kafka clients write in every compression is read as it was sent", async (harness) => {
@@ -55,8 +48,7 @@ processes.test("what Kafka clients write in every compression is read as it was 
       const load = { topic, codec, first, count: next - first, pauseMs: 0 };
       assertEquals(await client.produce(load), "failed 0", `${topic} with ${codec}`);
     }
-    const values = await valuesByKey(cluster, client, topic);
-    assertEquals(sorted(values), sorted(expectedByKey(MESSAGES)));
+    assertEquals(await valuesByKey(cluster, client, topic), expectedByKey(MESSAGES));
   }
 });
 
@@ -76,6 +68,6 @@ processes.test("producers of Kafka clients go on when the leading broker is kill
   assertEquals(await Promise.all(outcomes), names.map(() => "failed 0"));
   for (const name of names) {
     const values = await valuesByKey(cluster, clients.get(name)!, name);
-    assertEquals(sorted(values), sorted(expectedByKey(count)), name);
+    assertEquals(values, expectedByKey(count), name);
   }
 });

@@ -12,11 +12,7 @@ async function secured(harness: Harness) {
   const directory = harness.temporaryDirectory();
   const [tls, token, clientToken] = ["tls", "token", "client-token"]
     .map((name) => join(directory, name));
-  const made = async (...args: string[]) => {
-    const { code, stdout, stderr } = await harness.run(args);
-    assertEquals([code, code === 0 ? "" : stderr], [0, ""]);
-    return stdout;
-  };
+  const made = (...args: string[]) => harness.done(args);
   await made("tls", "init", tls, "127.0.0.1");
   Deno.writeTextFileSync(token, await made("token", "create"), { mode: 0o600 });
   const password = await made("token", "client", "--token-file", token);
@@ -44,8 +40,7 @@ processes.test("Kafka clients log in over TLS with the token for clients, and so
   await source.createTopic("copied");
   await source.done(["produce", "copied"], "one\ntwo\n");
   const to = ["--to", servers, "--to-user", "token", "--to-password-file", clientToken];
-  const { code, stderr } = await source.run(["mirror", ...to, "--to-tls-ca", ca, "copied"]);
-  assertEquals(code, 0, stderr);
+  await source.done(["mirror", ...to, "--to-tls-ca", ca, "copied"]);
   assertEquals(await cluster.done(["consume", "copied"]), "one\ntwo\n");
   const unencrypted = ["mirror", ...to, "--timeout", "1s", "copied"];
   assertStringIncludes((await source.run(unencrypted)).stderr, "Cannot");

@@ -90,8 +90,7 @@ withJava.test("Kafka's tools work at their defaults", async (harness) => {
   const file = join(harness.temporaryDirectory(), "records.json");
   const partitions = [{ topic: "t", partition: 0, offset: 5 }];
   Deno.writeTextFileSync(file, JSON.stringify({ partitions, version: 1 }));
-  const [program, ...args] = [...java!, "Tools"];
-  const tools = harness.startCommand(program, ...args);
+  const tools = harness.startCommand(...java!, "Tools");
   const server = ["--bootstrap-server", cluster.brokers[0].address];
   for (const [line] of Object.values(commands)) {
     const words = line.split(" ").map((word) => word === "FILE" ? file : word);

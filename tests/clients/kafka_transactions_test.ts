@@ -15,11 +15,6 @@ const python = findPython("confluent_kafka");
 const withFlink = skippedIf(flink === null);
 const withPython = skippedIf(python === null);
 
-function startJava(harness: Harness, ...words: readonly string[]): Running {
-  const [program, ...args] = [...java!, ...words];
-  return harness.startCommand(program, ...args);
-}
-
 /** Starts a program that moves messages from the topic `from` to the topic `to` in transactions. */
 type Mover = (servers: string) => Running;
 
@@ -28,8 +23,13 @@ function startFlink(harness: Harness, servers: string, directory: string): Runni
   const checkpoints = [...walkSync(directory, { match: [/_metadata$/] })]
     .map(({ path }) => dirname(path))
     .sort((left, right) => numberOf(left) - numberOf(right));
-  const [program, ...args] = [...flink!, "FlinkMover", servers, directory];
-  return harness.startCommand(program, ...args, ...checkpoints.slice(-1));
+  return harness.startCommand(
+    ...flink!,
+    "FlinkMover",
+    servers,
+    directory,
+    ...checkpoints.slice(-1),
+  );
 }
 
 function numberOf(checkpoint: string): number {
@@ -46,10 +46,7 @@ function linesOf(text: string): string[] {
 }
 
 /** Returns how many there were. */
-async function moveAll(
-  start: Mover,
-  cluster: QueueCluster,
-): Promise<number> {
+async function moveAll(start: Mover, cluster: QueueCluster): Promise<number> {
   const servers = cluster.brokerAddresses;
   await cluster.createTopic("from", 3);
   await cluster.createTopic("to", 3);
@@ -80,9 +77,12 @@ async function moveAll(
 
 withJava.test("Java moves messages exactly once while it and a broker are killed", async (harness) => {
   const cluster = await QueueCluster.started(harness);
-  const count = await moveAll((servers) => startJava(harness, "Mover", servers), cluster);
-  const reader = startJava(
-    harness,
+  const count = await moveAll(
+    (servers) => harness.startCommand(...java!, "Mover", servers),
+    cluster,
+  );
+  const reader = harness.startCommand(
+    ...java!,
     "org.apache.kafka.tools.consumer.ConsoleConsumer",
     ...["--bootstrap-server", cluster.brokerAddresses, "--topic", "to", "--from-beginning"],
     ...["--isolation-level", "read_committed"],
@@ -113,7 +113,8 @@ withJava.test("Kafka Streams counts each word once, though it and a broker are k
   const cluster = await QueueCluster.started(harness);
   const servers = cluster.brokerAddresses;
   const state = harness.temporaryDirectory();
-  const count = () => startJava(harness, "WordCount", servers, state, "exactly_once_v2");
+  const count = () =>
+    harness.startCommand(...java!, "WordCount", servers, state, "exactly_once_v2");
   await cluster.createTopic("lines", 3);
   await cluster.createTopic("totals");
   const produce = () => cluster.done(["produce", "lines"], "a b\n".repeat(500));

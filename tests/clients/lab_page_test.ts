@@ -1,46 +1,43 @@
 /** The lab's page in a real browser: it runs what the program runs, and it is accessible. */
 
 import { assert, assertEquals } from "@std/assert";
-import type { Browser, Page } from "playwright-core";
+import type { Browser } from "playwright-core";
 import { simulate } from "../../lib/tools/sim/simulate.ts";
-import { checkHistory } from "../../lib/tools/check/linearizability.ts";
-import { pictureOf } from "../../lib/tools/check/picture.ts";
 import { LESSONS } from "../../lib/tools/lab/engine/lessons.ts";
 import { bundlePage } from "../../lib/tools/lab/deno_page.ts";
 import { pageHtml } from "../../lib/tools/lab/page_html.ts";
-import { controlBuild } from "../chaos/control.ts";
-import { MUTANTS } from "../mutants/mutants.ts";
 import { ours } from "../scenarios/implementation.ts";
 import { RaftCluster } from "../scenarios/raft_cluster.ts";
 import { record, type World } from "../scenarios/world.ts";
-import { type Bar, historyOf } from "../tools/check/bars.ts";
+import { failingSeed, staleReadPage } from "./failure_pages.ts";
 import { findChromium } from "../programs.ts";
-import { assertAccessible, complaintsOf, withBrowser } from "./browser.ts";
+import { assertAccessible, complaintsOf, launch } from "./browser.ts";
 
 const chromium = findChromium();
 
 /** Longest wait for the page: a busy machine gives a browser little time. */
 const PAGE_MS = 300_000;
 
-interface Opened {
-  readonly page: Page;
-  readonly complaints: readonly string[];
+interface Look {
+  readonly colorScheme?: "light" | "dark";
+  readonly width?: number;
 }
 
-/** Opens the page as a file, as an exported one is. */
-async function open(
+/** Opens a file, as an exported page is opened. At the end of `await using` it must have no complaints. */
+async function openFile(
   browser: Browser,
-  file: string,
-  fragment: string,
-  look: { readonly colorScheme?: "light" | "dark"; readonly width?: number } = {},
-): Promise<Opened> {
-  const { colorScheme = "light", width = 1300 } = look;
+  url: string,
+  { colorScheme = "light", width = 1300 }: Look,
+) {
   const page = await browser.newPage({ colorScheme, viewport: { width, height: 900 } });
   page.setDefaultTimeout(PAGE_MS);
   const complaints = complaintsOf(page);
-  await page.goto(`file://${file}#${fragment}`);
-  await page.waitForSelector(".ring");
-  return { page, complaints };
+  await page.goto(url);
+  const close = async () => {
+    assertEquals(complaints, []);
+    await page.close();
+  };
+  return Object.assign(page, { [Symbol.asyncDispose]: close });
 }
 
 Deno.test({
@@ -53,174 +50,141 @@ Deno.test({
     const file = await Deno.makeTempFile({ suffix: ".html" });
     const parts = await bundlePage();
     await Deno.writeTextFile(file, await pageHtml(parts));
-    await withBrowser(chromium!, async (browser) => {
-      await test.step("a seed has the trace of the program", async () => {
-        const { traceHash } = await simulate(7, { options: { system: "atm" } });
-        const { page, complaints } = await open(
-          browser,
-          file,
-          "world=sim&system=atm&seed=7&at=600000",
+    await using browser = await launch(chromium!);
+    const open = async (fragment: string, look: Look = {}) => {
+      const page = await openFile(browser, `file://${file}#${fragment}`, look);
+      await page.waitForSelector(".ring");
+      return page;
+    };
+    await test.step("a seed has the trace of the program", async () => {
+      const { traceHash } = await simulate(7, { options: { system: "atm" } });
+      await using page = await open("world=sim&system=atm&seed=7&at=600000");
+      assertEquals(await page.textContent(".ending code"), traceHash);
+    });
+
+    await test.step("it can be read in both themes and in a narrow window", async () => {
+      const looks = [
+        { colorScheme: "light", width: 1300 },
+        { colorScheme: "dark", width: 1300 },
+        { colorScheme: "dark", width: 380 },
+      ] as const;
+      for (const look of looks) {
+        await using page = await open("lesson=election&at=1800", look);
+        await page.focus(".node.leader");
+        await page.keyboard.press("Enter");
+        await page.waitForSelector(".inspector .buttons");
+        await assertAccessible(page, JSON.stringify(look));
+        const wide = await page.evaluate("document.documentElement.scrollWidth") as number;
+        assert(wide <= look.width, `the page is ${wide} wide in a window of ${look.width}`);
+      }
+    });
+
+    await test.step("a lesson has its picture and its logs in one screen, wide and on a phone", async () => {
+      for (const [width, height] of [[1440, 900], [390, 844]]) {
+        await using page = await open("lesson=election");
+        await page.setViewportSize({ width, height });
+        for (const lesson of Object.keys(LESSONS)) {
+          await page.goto(`file://${file}#lesson=${lesson}&at=9900`);
+          await page.waitForSelector(`select:has(option[value="${lesson}"]:checked)`);
+          const boxes = await Promise.all(
+            [".ring", ".logs", ".transport"].map((part) =>
+              page.locator(part).first().boundingBox()
+            ),
+          );
+          const [ring, logs, transport] = boxes.map((box) => box!);
+          const seen = `${lesson} at ${width}: ${JSON.stringify(boxes)}`;
+          assert(ring.y > 0 && ring.height >= 150 && logs.y >= ring.y + ring.height - 1, seen);
+          assert(logs.y + logs.height <= transport.y, seen);
+        }
+      }
+    });
+
+    await test.step("a click on a node predicts, the run answers, and the next lesson follows", async () => {
+      await using page = await open("lesson=election");
+      await page.waitForSelector(".ring.picking");
+      await page.selectOption("select[aria-label=Speed]", "10");
+      await page.focus(".node >> nth=2");
+      await page.keyboard.press("Enter");
+      await page.waitForSelector(".verdict.wrong:has-text('You said: n3')");
+      await assertAccessible(page, "a verdict");
+      await page.goto(`file://${file}#lesson=election&at=9900`);
+      await page.click("button:has-text('Next lesson: A split vote')");
+      await page.waitForSelector(".lesson:has-text('Two timers run out together')");
+    });
+
+    await test.step("dragging cuts a link or one direction, and the keyboard plays, steps and crashes", async () => {
+      await using page = await open("nodes=3&at=3000");
+      const drag = async (...nodes: readonly [from: number, to: number]) => {
+        const [from, to] = await Promise.all(
+          nodes.map((at) => page.locator(".node").nth(at).boundingBox()),
         );
-        assertEquals(await page.textContent(".ending code"), traceHash);
-        assertEquals(complaints, []);
-        await page.close();
-      });
+        await page.mouse.move(from!.x + from!.width / 2, from!.y + from!.height / 2);
+        await page.mouse.down();
+        await page.mouse.move(to!.x + to!.width / 2, to!.y + to!.height / 2, { steps: 5 });
+        await page.mouse.up();
+      };
+      await drag(0, 1);
+      await page.waitForFunction("document.querySelectorAll('.link .cut').length === 2");
+      await page.keyboard.down("Shift");
+      await drag(1, 2);
+      await page.keyboard.up("Shift");
+      await page.waitForFunction("document.querySelectorAll('.link .cut').length === 3");
+      await page.keyboard.press("e");
+      await page.focus(".node");
+      await page.keyboard.press("Enter");
+      await page.click("text=Kill");
+      await page.waitForSelector(".node.down");
+      const before = await page.textContent("output");
+      await page.keyboard.press("k");
+      await page.waitForFunction((text) =>
+        // deno-lint-ignore no-explicit-any
+        (globalThis as any).document.querySelector("output").textContent !== text, before);
+      const address = page.url();
+      assert(/do=3\d{3}(\.\d+)?\+cut\+n1\+n2/.test(address), address);
+    });
 
-      await test.step("it can be read in both themes and in a narrow window", async () => {
-        const looks = [
-          { colorScheme: "light", width: 1300 },
-          { colorScheme: "dark", width: 1300 },
-          { colorScheme: "dark", width: 380 },
-        ] as const;
-        for (const look of looks) {
-          const { page, complaints } = await open(browser, file, "lesson=election&at=1800", look);
-          await page.focus(".node.leader");
-          await page.keyboard.press("Enter");
-          await page.waitForSelector(".inspector .buttons");
-          await assertAccessible(page, JSON.stringify(look));
-          const wide = await page.evaluate("document.documentElement.scrollWidth") as number;
-          assert(wide <= look.width, `the page is ${wide} wide in a window of ${look.width}`);
-          assertEquals(complaints, []);
-          await page.close();
-        }
-      });
+    await test.step("a seed that breaks an invariant opens at that moment", async () => {
+      const directory = await Deno.makeTempDir({ prefix: "trilog-mistaken-" });
+      const { code, stdout: text } = await failingSeed(directory, file);
+      await Deno.remove(directory, { recursive: true });
+      assertEquals(code, 10, text);
+      const [, sentence] = /^trace \w+\n(.*, figure 2)$/m.exec(text)!;
+      await using page = await open("");
+      assertEquals(await page.textContent(".failure h2"), sentence);
+      await page.click("button:text-is('Start')");
+      await page.waitForFunction("document.querySelector('.failure') === null");
+    });
 
-      await test.step("a lesson has its picture and its logs in one screen, wide and on a phone", async () => {
-        for (const [width, height] of [[1440, 900], [390, 844]]) {
-          const { page, complaints } = await open(browser, file, "lesson=election");
-          await page.setViewportSize({ width, height });
-          for (const lesson of Object.keys(LESSONS)) {
-            await page.goto(`file://${file}#lesson=${lesson}&at=9900`);
-            await page.waitForSelector(`select:has(option[value="${lesson}"]:checked)`);
-            const boxes = await Promise.all(
-              [".ring", ".logs", ".transport"].map((part) =>
-                page.locator(part).first().boundingBox()
-              ),
-            );
-            const [ring, logs, transport] = boxes.map((box) => box!);
-            const seen = `${lesson} at ${width}: ${JSON.stringify(boxes)}`;
-            assert(ring.y > 0 && ring.height >= 150 && logs.y >= ring.y + ring.height - 1, seen);
-            assert(logs.y + logs.height <= transport.y, seen);
-          }
-          assertEquals(complaints, []);
-          await page.close();
-        }
-      });
+    await test.step("a history without an order opens where it went wrong, in both themes", async () => {
+      await Deno.writeTextFile(file, staleReadPage());
+      for (const colorScheme of ["light", "dark"] as const) {
+        await using page = await openFile(browser, `file://${file}`, { colorScheme, width: 1440 });
+        const [bar, box] = await Promise.all(
+          [".blocked .bar", ".scroll"].map((part) => page.locator(part).boundingBox()),
+        );
+        assert(bar!.x > box!.x && bar!.x < box!.x + box!.width, JSON.stringify([bar, box]));
+        await assertAccessible(page, colorScheme);
+      }
+    });
 
-      await test.step("a click on a node predicts, the run answers, and the next lesson follows", async () => {
-        const { page, complaints } = await open(browser, file, "lesson=election");
-        await page.waitForSelector(".ring.picking");
-        await page.selectOption("select[aria-label=Speed]", "10");
-        await page.focus(".node >> nth=2");
-        await page.keyboard.press("Enter");
-        await page.waitForSelector(".verdict.wrong:has-text('You said: n3')");
-        await assertAccessible(page, "a verdict");
-        await page.goto(`file://${file}#lesson=election&at=9900`);
-        await page.click("button:has-text('Next lesson: A split vote')");
-        await page.waitForSelector(".lesson:has-text('Two timers run out together')");
-        assertEquals(complaints, []);
-        await page.close();
-      });
-
-      await test.step("dragging cuts a link or one direction, and the keyboard plays, steps and crashes", async () => {
-        const { page, complaints } = await open(browser, file, "nodes=3&at=3000");
-        const drag = async (...nodes: readonly [from: number, to: number]) => {
-          const [from, to] = await Promise.all(
-            nodes.map((at) => page.locator(".node").nth(at).boundingBox()),
-          );
-          await page.mouse.move(from!.x + from!.width / 2, from!.y + from!.height / 2);
-          await page.mouse.down();
-          await page.mouse.move(to!.x + to!.width / 2, to!.y + to!.height / 2, { steps: 5 });
-          await page.mouse.up();
-        };
-        await drag(0, 1);
-        await page.waitForFunction("document.querySelectorAll('.link .cut').length === 2");
-        await page.keyboard.down("Shift");
-        await drag(1, 2);
-        await page.keyboard.up("Shift");
-        await page.waitForFunction("document.querySelectorAll('.link .cut').length === 3");
-        await page.keyboard.press("e");
-        await page.focus(".node");
-        await page.keyboard.press("Enter");
-        await page.click("text=Kill");
-        await page.waitForSelector(".node.down");
-        const before = await page.textContent("output");
-        await page.keyboard.press("k");
-        await page.waitForFunction((text) =>
-          // deno-lint-ignore no-explicit-any
-          (globalThis as any).document.querySelector("output").textContent !== text, before);
-        const address = page.url();
-        assert(/do=3\d{3}(\.\d+)?\+cut\+n1\+n2/.test(address), address);
-        assertEquals(complaints, []);
-        await page.close();
-      });
-
-      await test.step("a seed that breaks an invariant opens at that moment", async () => {
-        const directory = await Deno.makeTempDir({ prefix: "trilog-mistaken-" });
-        const mistake = MUTANTS.find(({ name }) => name === "messages-before-their-sync")!;
-        const program = controlBuild(directory, mistake);
-        const words = ["sim", "--system", "kv", "--seed", "1", "--runs", "20", "--html", file];
-        const { code, stdout } = await new Deno.Command(program, { args: words }).output();
-        const text = new TextDecoder().decode(stdout);
-        await Deno.remove(directory, { recursive: true });
-        assertEquals(code, 10, text);
-        const [, sentence] = /^trace \w+\n(.*, figure 2)$/m.exec(text)!;
-        const { page, complaints } = await open(browser, file, "");
-        assertEquals(await page.textContent(".failure h2"), sentence);
-        await page.click("button:text-is('Start')");
-        await page.waitForFunction("document.querySelector('.failure') === null");
-        assertEquals(complaints, []);
-        await page.close();
-      });
-
-      await test.step("a history without an order opens where it went wrong, in both themes", async () => {
-        const bars = Array.from({ length: 60 }, (_, n): Bar => ({
-          process: "a",
-          f: "write",
-          input: n,
-          at: [n * 2 + 1, n * 2 + 2],
-        }));
-        const stale: Bar = { process: "b", f: "read", output: 1, at: [100.5, 100.6] };
-        const report = checkHistory(historyOf([...bars, stale]), "register");
-        await Deno.writeTextFile(file, pictureOf(report));
-        for (const colorScheme of ["light", "dark"] as const) {
-          const page = await browser.newPage({
-            colorScheme,
-            viewport: { width: 1440, height: 900 },
-          });
-          const complaints = complaintsOf(page);
-          await page.goto(`file://${file}`);
-          const [bar, box] = await Promise.all(
-            [".blocked .bar", ".scroll"].map((part) => page.locator(part).boundingBox()),
-          );
-          assert(bar!.x > box!.x && bar!.x < box!.x + box!.width, JSON.stringify([bar, box]));
-          await assertAccessible(page, colorScheme);
-          assertEquals(complaints, []);
-          await page.close();
-        }
-      });
-
-      await test.step("a recorded failure is shown with what led to it", async () => {
-        const scenario = {
-          name: "a failure",
-          run: async (world: World) => {
-            const cluster = new RaftCluster(world, 3);
-            await cluster.one("first", 3);
-            throw new Error("it was to fail");
-          },
-        };
-        const recording = await record(scenario, 1, ours);
-        await Deno.writeTextFile(file, await pageHtml({ ...parts, recording: recording! }));
-        const { page, complaints } = await open(browser, file, "");
-        assertEquals(await page.textContent(".failure h2"), "it was to fail");
-        assertEquals(await page.locator(".cell").count(), 3);
-        await assertAccessible(page, "a recorded failure");
-        await page.click("button:text-is('Start')");
-        await page.click("button:text-is('Message')");
-        await page.waitForSelector("svg.ring .message");
-        assertEquals(complaints, []);
-        await page.close();
-      });
+    await test.step("a recorded failure is shown with what led to it", async () => {
+      const scenario = {
+        name: "a failure",
+        run: async (world: World) => {
+          const cluster = new RaftCluster(world, 3);
+          await cluster.one("first", 3);
+          throw new Error("it was to fail");
+        },
+      };
+      const recording = await record(scenario, 1, ours);
+      await Deno.writeTextFile(file, await pageHtml({ ...parts, recording: recording! }));
+      await using page = await open("");
+      assertEquals(await page.textContent(".failure h2"), "it was to fail");
+      assertEquals(await page.locator(".cell").count(), 3);
+      await assertAccessible(page, "a recorded failure");
+      await page.click("button:text-is('Start')");
+      await page.click("button:text-is('Message')");
+      await page.waitForSelector("svg.ring .message");
     });
     await Deno.remove(file);
   },

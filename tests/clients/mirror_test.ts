@@ -1,4 +1,5 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
+import { allCommitted, describeGroup } from "../e2e/group_members.ts";
 import { eventually, type Harness, processes, skippedIf } from "../e2e/harness.ts";
 import { presentClients } from "./kafka_consumers.ts";
 import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
@@ -6,6 +7,11 @@ import { numberedLines, QueueCluster } from "../e2e/queue_cluster.ts";
 /** Everything a topic holds but the way in which its batches are divided. */
 async function contents(cluster: QueueCluster, topic: string): Promise<string[]> {
   return (await cluster.done(["consume", topic, "--json"])).trim().split("\n").sort();
+}
+
+/** The only group of a cluster. */
+async function groupOf(cluster: QueueCluster): Promise<string> {
+  return JSON.parse(await cluster.done(["group", "list", "--json"])).group;
 }
 
 async function source(harness: Harness): Promise<QueueCluster> {
@@ -21,7 +27,7 @@ async function source(harness: Harness): Promise<QueueCluster> {
 async function mirrored(harness: Harness) {
   const from = await source(harness);
   const to = await QueueCluster.started(harness, { managers: 1 });
-  const servers = to.brokers.map(({ address }) => address).join(",");
+  const servers = to.brokerAddresses;
   const follower = from.start("mirror", "--to", servers, "--follow", "t");
   await eventually("the copy", async () => (await contents(to, "t")).length === 401);
   return { from, to, servers, follower };
@@ -31,13 +37,7 @@ processes.test("mirror copies topics to another cluster, and goes on where it wa
   const { from, to, servers, follower } = await mirrored(harness);
   assertEquals(await contents(to, "t"), await contents(from, "t"));
   // Its position is committed about every second.
-  await eventually("its position", async () => {
-    const groups = await from.done(["group", "list", "--json"]);
-    const { group } = JSON.parse(groups.trim());
-    const described = await from.done(["group", "describe", group, "--json"]);
-    const { partitions } = JSON.parse(described);
-    return partitions.every(({ lag }: { lag: number }) => lag === 0);
-  });
+  await allCommitted(from, await eventually("its group", () => groupOf(from)));
   await follower.kill();
   await from.done(["produce", "t"], "after the kill\n");
   const { code, stderr } = await from.run(["mirror", "--to", servers, "t"]);
@@ -67,9 +67,7 @@ processes.test("mirror says at once that the target lacks a partition which the 
 processes.test("mirror that is ended by SIGTERM commits, leaves its group, and copies nothing twice", async (harness) => {
   const { from, to, servers, follower } = await mirrored(harness);
   assertEquals(await follower.terminate(), 143);
-  const { group } = JSON.parse(await from.done(["group", "list", "--json"]));
-  const { members } = JSON.parse(await from.done(["group", "describe", group, "--json"]));
-  assertEquals(members, []);
+  assertEquals((await describeGroup(from, await groupOf(from))).members, []);
   await from.done(["mirror", "--to", servers, "t"]);
   assertEquals(await contents(to, "t"), await contents(from, "t"));
 });
@@ -84,8 +82,7 @@ withKcat.test("mirror copies to librdkafka's own cluster", async (harness) => {
   const target = harness.startCommand(kcat!, ...args, "-f", "%p %o %T %k %h %s\\n");
   const { text } = await target.line("stderr", /Mock cluster enabled/);
   const [servers] = /127\.0\.0\.1:\d+(,127\.0\.0\.1:\d+)*/.exec(text)!;
-  const { code, stderr } = await from.run(["mirror", "--to", servers, "t"]);
-  assertEquals(code, 0, stderr);
+  await from.done(["mirror", "--to", servers, "t"]);
   await eventually("the copy", () => target.lines("stdout").length === 401);
   const format = "%p %o %T %k %h %s\\n";
   const sent = (await from.done(["consume", "t", "--format", format])).trimEnd().split("\n");

@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
-import { type Harness, portBlock, type Running, withHarness } from "../e2e/harness.ts";
+import { type Harness, portBlock, type Running, skippedIf } from "../e2e/harness.ts";
 import { findProgram } from "../programs.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
@@ -62,31 +62,25 @@ async function archive(harness: Harness): Promise<string> {
 }
 
 for (const [how, source] of [["an archive", archive], ["a git URL", repository]] as const) {
-  Deno.test({
-    name: `npm installs the library and the command from ${how}`,
-    ignore: !npm || !node || (source === repository && !git),
-    fn: () =>
-      withHarness(async (harness) => {
-        const project = harness.temporaryDirectory();
-        Deno.writeTextFileSync(join(project, "package.json"), '{"private":true,"type":"module"}');
-        Deno.writeTextFileSync(join(project, "main.js"), PROGRAM);
-        const quiet = ["--no-audit", "--no-fund", "--prefer-offline"];
-        await done(harness, project, npm!, "install", ...quiet, await source(harness));
-        assertMatch(
-          await done(harness, project, npm!, "exec", "trilog", "--", "--version"),
-          /^trilog /,
-        );
+  const { test } = skippedIf(!npm || !node || (source === repository && !git));
+  test(`npm installs the library and the command from ${how}`, async (harness) => {
+    const project = harness.temporaryDirectory();
+    Deno.writeTextFileSync(join(project, "package.json"), '{"private":true,"type":"module"}');
+    Deno.writeTextFileSync(join(project, "main.js"), PROGRAM);
+    const quiet = ["--no-audit", "--no-fund", "--prefer-offline"];
+    await done(harness, project, npm!, "install", ...quiet, await source(harness));
+    const version = await done(harness, project, npm!, "exec", "trilog", "--", "--version");
+    assertMatch(version, /^trilog /);
 
-        // As npx starts it, but for npm's own processes, which do not pass SIGTERM on.
-        const command = join(project, "node_modules", ".bin", "trilog");
-        const flags = ["--data", join(project, "data"), "--base-port", String(portBlock())];
-        const up = startIn(harness, project, command, "up", "--json", ...flags);
-        const { text } = await up.line("stdout", /^\{/);
-        const { bootstrap } = JSON.parse(text);
-        const create = ["topic", "create", "orders", "--bootstrap", bootstrap];
-        assertStringIncludes(await done(harness, project, command, ...create), "created topic");
-        assertEquals(await done(harness, project, node!, "main.js", bootstrap), "true one apple\n");
-        assertEquals(await up.terminate(), 0);
-      }),
+    // As npx starts it, but for npm's own processes, which do not pass SIGTERM on.
+    const command = join(project, "node_modules", ".bin", "trilog");
+    const flags = ["--data", join(project, "data"), "--base-port", String(portBlock())];
+    const up = startIn(harness, project, command, "up", "--json", ...flags);
+    const { text } = await up.line("stdout", /^\{/);
+    const { bootstrap } = JSON.parse(text);
+    const create = ["topic", "create", "orders", "--bootstrap", bootstrap];
+    assertStringIncludes(await done(harness, project, command, ...create), "created topic");
+    assertEquals(await done(harness, project, node!, "main.js", bootstrap), "true one apple\n");
+    assertEquals(await up.terminate(), 0);
   });
 }

@@ -6,7 +6,7 @@
 
 import { join } from "@std/path";
 import type { Browser, Page } from "playwright-core";
-import { withBrowser } from "./browser.ts";
+import { launch } from "./browser.ts";
 import { findChromium, findProgram } from "../programs.ts";
 import { AtmCluster } from "../e2e/atm_cluster.ts";
 import { type Harness, sleep, withHarness } from "../e2e/harness.ts";
@@ -74,25 +74,24 @@ await withHarness(async (harness) => {
   const cluster = await busyCluster(harness);
   const [{ http }] = cluster.managers;
   const at = (view: string) => `http://${http}/#/${view}`;
-  await withBrowser(path, async (browser) => {
-    // A page that stays open keeps the plots going.
-    await (await browser.newPage()).goto(at(""));
-    await sleep(PLOT_MS);
-    await shoot(browser, "topic", at("topics/orders/0"), ".messages pre");
-    await shoot(browser, "groups", at("groups/billing"), "section:nth-of-type(2) table");
-    await shoot(browser, "raft", at("raft/orders/0"), ".node.leader", () => sleep(2_000));
-    await shoot(browser, "operations", at("operations"), "form", async (page) => {
-      const lead = "section:has-text('Choose a leader')";
-      await page.fill(`${lead} input[name=partition]`, "0");
-      await page.click(`${lead} form button`);
-      await page.waitForSelector(".plan");
-    });
-    cluster.brokers[1].process.signal("SIGKILL");
-    await shoot(browser, "overview", at(""), ".headline:not(.fine)");
-    await shoot(browser, "history", at("history"), ".timeline .down", async (page) => {
-      await page.focus(".timeline svg");
-      await page.keyboard.press("ArrowLeft");
-    });
+  await using browser = await launch(path);
+  // A page that stays open keeps the plots going.
+  await (await browser.newPage()).goto(at(""));
+  await sleep(PLOT_MS);
+  await shoot(browser, "topic", at("topics/orders/0"), ".messages pre");
+  await shoot(browser, "groups", at("groups/billing"), "section:nth-of-type(2) table");
+  await shoot(browser, "raft", at("raft/orders/0"), ".node.leader", () => sleep(2_000));
+  await shoot(browser, "operations", at("operations"), "form", async (page) => {
+    const lead = "section:has-text('Choose a leader')";
+    await page.fill(`${lead} input[name=partition]`, "0");
+    await page.click(`${lead} form button`);
+    await page.waitForSelector(".plan");
+  });
+  cluster.brokers[1].process.signal("SIGKILL");
+  await shoot(browser, "overview", at(""), ".headline:not(.fine)");
+  await shoot(browser, "history", at("history"), ".timeline .down", async (page) => {
+    await page.focus(".timeline svg");
+    await page.keyboard.press("ArrowLeft");
   });
 });
 await withHarness(async (harness) => {
@@ -103,8 +102,7 @@ await withHarness(async (harness) => {
   const { text } = await cluster.process("a1").line("stderr", /serving HTTP/);
   const [, address] = /address=(\S+)/.exec(text)!;
   await cluster.kill("a3");
-  await withBrowser(path, async (browser) => {
-    await shoot(browser, "atm", `http://${address}/`, ".headline.trouble", () => sleep(1_000));
-  });
+  await using browser = await launch(path);
+  await shoot(browser, "atm", `http://${address}/`, ".headline.trouble", () => sleep(1_000));
 });
 Deno.exit(0);

@@ -255,7 +255,7 @@ export class Harness {
   }
 
   /** Starts any program, such as one that gives `trilog` a terminal. */
-  startCommand(command: string, ...args: string[]): Running {
+  startCommand(...[command, ...args]: readonly string[]): Running {
     const process = new Running(command, args);
     this.running.push(process);
     return process;
@@ -312,13 +312,13 @@ export class Harness {
  * Runs a test with a harness of its own, and stops and removes all of it afterwards. `program`: what
  * runs as `trilog`; the single file by default.
  */
-export async function withHarness(
-  test: (harness: Harness) => Promise<void>,
+export async function withHarness<T>(
+  test: (harness: Harness) => Promise<T>,
   program?: string,
-): Promise<void> {
+): Promise<T> {
   const harness = new Harness(program ?? await binary());
   try {
-    await test(harness);
+    return await test(harness);
   } catch (thrown) {
     console.log(`what the processes logged: ${harness.saveLogs()}`);
     throw thrown;

@@ -1,7 +1,7 @@
 /** What the README promises of the queue, once each, on one cluster of real processes. */
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { assertAccessible, openPage, withBrowser } from "../clients/browser.ts";
+import { assertAccessible, launch, openPage } from "../clients/browser.ts";
 import { withoutRepeats } from "../clients/kafka/client.ts";
 import { kafkaClients } from "../clients/kafka/present.ts";
 import { eventually } from "../e2e/harness.ts";
@@ -60,12 +60,11 @@ const chromium = findChromium();
 if (chromium !== null) {
   test("the dashboard's first page is live, accessible and without errors", async ({ cluster }) => {
     const [{ http }] = cluster.managers;
-    await withBrowser(chromium, async (browser) => {
-      const { page, errors } = await openPage(await browser.newContext(), `http://${http}/`);
-      await page.waitForSelector("main.live .headline.fine");
-      await assertAccessible(page, "the first page");
-      assertEquals(errors, []);
-    });
+    await using browser = await launch(chromium);
+    const { page, errors } = await openPage(await browser.newContext(), `http://${http}/`);
+    await page.waitForSelector("main.live .headline.fine");
+    await assertAccessible(page, "the first page");
+    assertEquals(errors, []);
   });
 }
 

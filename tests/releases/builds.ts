@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import { findProgram } from "../programs.ts";
+import { findProgram, outputOf } from "../programs.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
@@ -30,14 +30,13 @@ const extracted = new Map<string, Promise<string>>();
 
 /** A directory with the sources of a commit; it is removed when the tests end. */
 export function sourcesOf(commit: string): Promise<string> {
-  const known = extracted.get(commit) ?? extract(commit);
-  extracted.set(commit, known);
-  return known;
+  return extracted.getOrInsertComputed(commit, extract);
 }
 
 async function extract(commit: string): Promise<string> {
   const sources = temporaryDirectory();
-  await run("bash", ROOT, ["-c", `git archive ${commit} | tar -x -C "$1"`, "-", sources]);
+  const script = `git archive ${commit} | tar -x -C "$1"`;
+  await outputOf(["bash", "-c", script, "-", sources], { cwd: ROOT });
   return sources;
 }
 
@@ -63,8 +62,7 @@ export async function buildPresent(
   const sources = join(directory, `sources-${name}`);
   Deno.mkdirSync(sources);
   const files = [...Deno.readDirSync(ROOT)].flatMap(({ name, isFile }) => isFile ? [name] : []);
-  const items = [...files, "lib", "cmd"];
-  await run("cp", ROOT, ["-r", ...items, sources]);
+  await outputOf(["cp", "-r", ...files, "lib", "cmd", sources], { cwd: ROOT });
   for (const { file, find, put } of patches) {
     const path = join(sources, file);
     const text = Deno.readTextFileSync(path);
@@ -77,20 +75,9 @@ export async function buildPresent(
 
 async function bundle(sources: string, output: string): Promise<string> {
   const options = ["--quiet", "--platform", "deno", "--code-splitting", "--outdir", output];
-  await run(Deno.execPath(), sources, ["bundle", ...options, "main.ts"]);
+  await outputOf([Deno.execPath(), "bundle", ...options, "main.ts"], { cwd: sources });
   const script = join(output, "trilog");
   const program = `exec "${Deno.execPath()}" run --quiet --allow-all "${output}/main.js" "$@"\n`;
   Deno.writeTextFileSync(script, `#!/bin/sh\n${program}`, { mode: 0o755 });
   return script;
-}
-
-async function run(command: string, cwd: string, args: readonly string[]): Promise<void> {
-  const { success, stderr } = await new Deno.Command(command, {
-    args: [...args],
-    cwd,
-    stdin: "null",
-    stdout: "null",
-    stderr: "piped",
-  }).output();
-  if (!success) throw new Error(`${command} failed: ${new TextDecoder().decode(stderr)}`);
 }

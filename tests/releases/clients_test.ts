@@ -35,21 +35,19 @@ function countOf(codec: Codec<unknown>): string {
   }
 }
 
-Deno.test({
-  name: `methods and fields that ${RELEASED} does not have are declared with their level`,
+Deno.test(`methods and fields that ${RELEASED} does not have are declared with their level`, {
   ignore,
-  async fn() {
-    const path = join(await sourcesOf(RELEASED), "lib/queue/protocol/mod.ts");
-    const former = methodsOf(await import(toFileUrl(path).href));
-    assertEquals(former.size > 40, true);
-    for (const [name, { request, answer, later }] of methodsOf(present)) {
-      const old = former.get(name);
-      assertEquals(old === undefined, later !== undefined, name);
-      if (old === undefined) continue;
-      assertEquals(countOf(request), countOf(old.request), name);
-      assertEquals(countOf(answer), countOf(old.answer), name);
-    }
-  },
+}, async () => {
+  const path = join(await sourcesOf(RELEASED), "lib/queue/protocol/mod.ts");
+  const former = methodsOf(await import(toFileUrl(path).href));
+  assertEquals(former.size > 40, true);
+  for (const [name, { request, answer, later }] of methodsOf(present)) {
+    const old = former.get(name);
+    assertEquals(old === undefined, later !== undefined, name);
+    if (old === undefined) continue;
+    assertEquals(countOf(request), countOf(old.request), name);
+    assertEquals(countOf(answer), countOf(old.answer), name);
+  }
 });
 
 const WISHES: readonly (readonly [words: readonly string[], refusal: string])[] = [
@@ -59,36 +57,33 @@ const WISHES: readonly (readonly [words: readonly string[], refusal: string])[] 
 ];
 
 for (const build of [RELEASED, "this build with --max-level 1"]) {
-  Deno.test({
-    name: `what came later is refused by name beside servers of ${build}`,
+  Deno.test(`what came later is refused by name beside servers of ${build}`, {
     ignore: ignore && build === RELEASED,
-    async fn() {
-      const isOld = build === RELEASED;
-      const directory = temporaryDirectory();
-      const servers = isOld
-        ? await buildReleased(directory, RELEASED)
-        : await buildPresent(directory, "present");
-      const program = await Program.load();
-      await withHarness(async (harness) => {
-        const flags = isOld ? [] : ["--max-level", "1"];
-        const shape = { managers: 1, managerFlags: flags, brokerFlags: flags };
-        const cluster = new QueueCluster(harness, shape);
-        await cluster.ready();
-        await cluster.createTopic("logs");
-        const run = (...words: readonly string[]) => {
-          const at = words.includes("--") ? words.indexOf("--") : words.length;
-          return program.run(words.toSpliced(at, 0, "--bootstrap", cluster.bootstrap));
-        };
-        for (const [words, refusal] of WISHES) {
-          const { code, stderr } = await run(...words);
-          assertStringIncludes(stderr, refusal);
-          assertStringIncludes(stderr, "the server is of level 1, which does not have that yet");
-          assertEquals(code, 1);
-        }
-        // What can be had without it is there.
-        assertEquals((await run("topic", "describe", "logs")).code, 0);
-        assertEquals((await run("topic", "list")).stdout, "logs\n");
-      }, servers);
-    },
+  }, async () => {
+    const isOld = build === RELEASED;
+    const directory = temporaryDirectory();
+    const servers = isOld
+      ? await buildReleased(directory, RELEASED)
+      : await buildPresent(directory, "present");
+    const program = await Program.load();
+    await withHarness(async (harness) => {
+      const flags = isOld ? [] : ["--max-level", "1"];
+      const shape = { managers: 1, managerFlags: flags, brokerFlags: flags };
+      const cluster = await QueueCluster.started(harness, shape);
+      await cluster.createTopic("logs");
+      const run = (...words: readonly string[]) => {
+        const at = words.includes("--") ? words.indexOf("--") : words.length;
+        return program.run(words.toSpliced(at, 0, "--bootstrap", cluster.bootstrap));
+      };
+      for (const [words, refusal] of WISHES) {
+        const { code, stderr } = await run(...words);
+        assertStringIncludes(stderr, refusal);
+        assertStringIncludes(stderr, "the server is of level 1, which does not have that yet");
+        assertEquals(code, 1);
+      }
+      // What can be had without it is there.
+      assertEquals((await run("topic", "describe", "logs")).code, 0);
+      assertEquals((await run("topic", "list")).stdout, "logs\n");
+    }, servers);
   });
 }

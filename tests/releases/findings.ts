@@ -1,10 +1,10 @@
 /** What running commands shows: the keys that `--json` prints, and exit statuses. */
 
-import { eventually } from "../e2e/harness.ts";
-import type { Ran, Started } from "./program.ts";
+import { eventually, type Finished } from "../e2e/harness.ts";
+import type { Started } from "./program.ts";
 
 export interface Runner {
-  run(words: readonly string[], input?: string): Promise<Ran>;
+  run(words: readonly string[], input?: string): Promise<Finished>;
   /** Resolves when it has written something. */
   start(words: readonly string[]): Promise<Started>;
 }
@@ -64,7 +64,7 @@ export class Findings {
     end: string,
     words: readonly string[],
     input?: string,
-  ): Promise<Ran | null> {
+  ): Promise<Finished | null> {
     if (!this.has(command)) return null;
     const ran = await this.surroundings.runner.run([...command.split(" "), ...words], input);
     this.lines.add(`exit ${command}, ${end}: ${ran.code}`);

@@ -124,17 +124,17 @@ const kinds: readonly Kind[] = [
 ];
 
 for (const kind of kinds) {
-  Deno.test({
-    name: `the machine of the ${kind.name} is that of ${RELEASED} at the first level`,
-    ignore,
-    async fn() {
+  Deno.test(
+    `the machine of the ${kind.name} is that of ${RELEASED} at the first level`,
+    { ignore },
+    async () => {
       const lib = toFileUrl(join(await sourcesOf(RELEASED), "lib")).href;
       const { [kind.className]: Old } = await import(`${lib}/${kind.file}`);
       const { SessionMachine: OldSessions } = await import(`${lib}/consensus/node/sessions.ts`);
       const newOld = (): StateMachine => kind.hasSessions ? new OldSessions(new Old()) : new Old();
       for (let seed = 1; seed <= SEEDS; seed += 1) compare(kind, newOld, new Prng(seed), seed);
     },
-  });
+  );
 }
 
 function compare(kind: Kind, newOld: () => StateMachine, random: Prng, seed: number): void {

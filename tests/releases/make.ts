@@ -8,8 +8,9 @@
 
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
-import { eventually, Harness, type Running } from "../e2e/harness.ts";
+import { eventually, Harness, type Running, sleep } from "../e2e/harness.ts";
 import { STORED_PORTS } from "../e2e/ports.ts";
+import { outputOf } from "../programs.ts";
 import { messagesOf } from "./messages.ts";
 import { packFolder } from "./stored.ts";
 
@@ -27,13 +28,7 @@ const address = (port: number) => `127.0.0.1:${base + port}`;
 const bootstrap = [1, 2, 3].map(address).join(",");
 const http = `http://${address(201)}`;
 
-/** Runs a command of the release that must succeed. */
-async function done(args: readonly string[], input = ""): Promise<string> {
-  const { code, stdout, stderr } = await harness.run(args, input);
-  if (code !== 0) throw new Error(`trilog ${args.join(" ")} ended with ${code}: ${stderr}`);
-  return stdout;
-}
-
+const done = harness.done.bind(harness);
 const queue = (args: readonly string[], input = "") =>
   done([...args, "--bootstrap", bootstrap], input);
 
@@ -55,11 +50,7 @@ async function bundle(name: string): Promise<string> {
   const { exports } = JSON.parse(Deno.readTextFileSync(join(source, "deno.json")));
   const file = join(work, `${name}.js`);
   const args = ["bundle", "--quiet", "--minify", "--platform", "deno", "--output", file];
-  const { code } = await new Deno.Command(Deno.execPath(), {
-    args: [...args, exports[`./${name}`]],
-    cwd: source,
-  }).output();
-  if (code !== 0) throw new Error(`Cannot bundle ${name} of ${source}`);
+  await outputOf([Deno.execPath(), ...args, exports[`./${name}`]], { cwd: source });
   return file;
 }
 
@@ -89,10 +80,8 @@ async function fillQueue(client: string): Promise<void> {
   const keyed = ["produce", "orders", "--key-separator", ":", "--compression", "gzip"];
   await queue(keyed, lines(600, (at) => `k${at % 50}:v${at}`));
   for (let part = 0; part < 20; part += 1) {
-    await queue(
-      ["produce", "kept"],
-      lines(100, (at) => `old ${part * 100 + at} ${"y".repeat(100)}`),
-    );
+    const old = lines(100, (at) => `old ${part * 100 + at} ${"y".repeat(100)}`);
+    await queue(["produce", "kept"], old);
   }
   await sendWithHeaders(client);
   await queue(["consume", "orders", "--group", "billing", "--max", "200"]);
@@ -125,7 +114,7 @@ async function sendWithHeaders(path: string): Promise<void> {
 async function makeQueue(client: string): Promise<object> {
   const { run, pids } = await up();
   await fillQueue(client);
-  await new Promise((resolve) => setTimeout(resolve, 2_000));
+  await sleep(2_000);
   await queue(["cluster", "backup", join(work, "kept", "backup"), "--with-data"]);
   const answers = {
     messages: await messagesOf(await import(client), bootstrap, PARTITIONS),
@@ -196,7 +185,7 @@ async function makeRaft(path: string): Promise<void> {
     for (const server of servers) {
       if (server.getState().isLeader) server.start(bytes(`command ${next}`));
     }
-    await eventually(`command ${next}`, () => applied.every((index) => index >= next) || null);
+    await eventually(`command ${next}`, () => applied.every((index) => index >= next));
   }
   for (const server of servers) server.kill();
   Deno.mkdirSync(join(work, "kept", "raft"));

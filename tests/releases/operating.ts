@@ -68,12 +68,12 @@ export async function onOperation(findings: Findings, surroundings: Surroundings
     for (const { cluster, brokers } of [source, target]) {
       await eventually("all brokers", async () => {
         const ran = await surroundings.runner.run(["cluster", "status", "--json", ...cluster]);
-        return JSON.parse(ran.stdout).brokers.length === brokers.length || null;
+        return JSON.parse(ran.stdout).brokers.length === brokers.length;
       });
       await eventually("a topic", async () => {
         const ran = await surroundings.runner.run(["topic", "create", "t", ...cluster]);
         // A busy machine may lose the answer to the first one.
-        return ran.code === 0 || ran.stderr.includes("topic_exists") || null;
+        return ran.code === 0 || ran.stderr.includes("topic_exists");
       });
     }
     await findings.json("produce", ["t", ...cluster], "a\nb\n");
@@ -135,9 +135,7 @@ async function onManagers(
   };
   await findings.json("cluster add-manager", [await join("m2"), ...cluster]);
   await findings.json("cluster replace-manager", ["m2", await join("m3"), ...cluster]);
-  if (findings.has("cluster remove-manager")) {
-    await findings.json("cluster remove-manager", ["m3", ...cluster]);
-  }
+  await findings.json("cluster remove-manager", ["m3", ...cluster]);
 }
 
 /** Commands that need no cluster. */
@@ -171,22 +169,14 @@ export async function onOwnProcesses(
     findings.keys(command, stdout);
   };
   const html = join(folder, "chaos.html");
-  await run("chaos", [
-    "--workload",
-    "register",
-    "--chaos",
-    "kill",
-    "--duration",
-    "1s",
-    "--html",
-    html,
-  ]);
+  const faults = ["--chaos", "kill", "--duration", "1s"];
+  await run("chaos", ["--workload", "register", ...faults, "--html", html]);
   // Earlier releases give up where the topic takes three seconds.
   await eventually("a failover", () => run("bench failover", ["--runs", "1"]).then(() => true));
   const base = String(freePort() + 100);
   const data = join(folder, "up");
   const up = await own.start(["up", "--data", data, "--base-port", base, "--json"]);
-  await eventually("trilog up to be ready", () => up.stdout().includes("\n") || null);
+  await eventually("trilog up to be ready", () => up.stdout().includes("\n"));
   findings.keys("up", up.stdout());
   findings.lines.add(`exit up, SIGINT: ${await up.end("SIGINT")}`);
 }

@@ -8,7 +8,8 @@
 
 import { assert } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, Harness } from "../e2e/harness.ts";
+import { eventually, type Harness, withHarness } from "../e2e/harness.ts";
+import { temporaryDirectory } from "./builds.ts";
 import { Findings, type Runner, type Surroundings } from "./findings.ts";
 import {
   onOperation,
@@ -79,7 +80,7 @@ async function onTopics(
   cluster: readonly string[],
 ): Promise<void> {
   await eventually("a cluster that is well", async () => {
-    return (await runner.run(["cluster", "status", ...cluster])).code === 0 || null;
+    return (await runner.run(["cluster", "status", ...cluster])).code === 0;
   });
   await findings.eventually("topic create", ["logs", ...cluster]);
   await findings.json("produce", ["logs", "--key-separator", ":", ...cluster], "a:1\nb:2\nc:3\n");
@@ -128,7 +129,7 @@ async function onUsers(
   for (const manager of cluster[1].split(",")) {
     await eventually("the new user", async () => {
       const words = ["whoami", ...login.slice(0, 4), "--bootstrap", manager];
-      return (await runner.run(words)).code === 0 || null;
+      return (await runner.run(words)).code === 0;
     });
   }
   await findings.json("user add", ["shop", "--new-password-file", password, ...login]);
@@ -156,10 +157,10 @@ async function whenServersEnd(
   await eventually("a dead broker", async () => {
     const { stdout } = await runner.run(["cluster", "status", "--json", ...cluster]);
     const { brokers } = JSON.parse(stdout) as { brokers: { alive: boolean }[] };
-    return brokers.some(({ alive }) => !alive) || null;
+    return brokers.some(({ alive }) => !alive);
   });
   await eventually("looks that the managers answer", async () => {
-    return (await look("a broker is dead")).every((ran) => ran?.code !== NO_ANSWER) || null;
+    return (await look("a broker is dead")).every((ran) => ran?.code !== NO_ANSWER);
   });
   findings.lines.add(`exit manager, SIGTERM: ${await managers.shift()!.end("SIGTERM")}`);
   await look("no majority");
@@ -192,7 +193,7 @@ async function onNode(
   const connect = ["--connect", listen];
   try {
     await eventually("a leader", async () => {
-      return (await runner.run([app, ...connect], "status\n")).code === 0 || null;
+      return (await runner.run([app, ...connect], "status\n")).code === 0;
     });
     const commands = [...NODE_COMMANDS[app], "members", "status"];
     await findings.json(app, connect, `${commands.join("\n")}\n`);
@@ -213,11 +214,8 @@ async function onNode(
 async function onFiles(findings: Findings, folder: string): Promise<void> {
   const history = (read: string) => {
     const path = join(folder, `read-${read}.jsonl`);
-    const events = [["invoke", "put", "1"], ["ok", "put", "1"], ["invoke", "get", null], [
-      "ok",
-      "get",
-      read,
-    ]];
+    const put = [["invoke", "put", "1"], ["ok", "put", "1"]];
+    const events = [...put, ["invoke", "get", null], ["ok", "get", read]];
     const lines = events.map(([type, f, value], time) =>
       JSON.stringify({ process: 0, type, f, key: "a", value, time })
     );
@@ -255,7 +253,7 @@ export function processes(harness: Harness): Runner {
     run: (words, input) => harness.run(words, input),
     async start(words) {
       const process = harness.start(...words);
-      const said = () => process.text("stdout") + process.text("stderr") !== "" || null;
+      const said = () => process.text("stdout") + process.text("stderr") !== "";
       await eventually(`a word of trilog ${words[0]}`, said);
       return {
         stdout: () => process.text("stdout"),
@@ -270,13 +268,11 @@ export function processes(harness: Harness): Runner {
 
 if (import.meta.main) {
   const [source, port] = [Deno.realPathSync(Deno.args[0]), Number(Deno.args[1])];
-  const script = Deno.makeTempFileSync({ prefix: "trilog-" });
+  const script = join(temporaryDirectory(), "trilog");
   const command = `exec "${Deno.execPath()}" run --quiet --no-check -A "${source}/main.ts" "$@"\n`;
-  Deno.writeTextFileSync(script, `#!/bin/sh\n${command}`);
-  Deno.chmodSync(script, 0o755);
-  const harness = new Harness(script);
+  Deno.writeTextFileSync(script, `#!/bin/sh\n${command}`, { mode: 0o755 });
   let next = port;
-  try {
+  await withHarness(async (harness) => {
     const lines = await outcomesOf({
       runner: processes(harness),
       processes: processes(harness),
@@ -285,9 +281,6 @@ if (import.meta.main) {
       freePort: () => next++,
     });
     console.log(lines.join("\n"));
-  } finally {
-    await harness.dispose();
-    Deno.removeSync(script);
-  }
+  }, script);
   Deno.exit(0);
 }

@@ -22,10 +22,10 @@ Deno.test("commands print the keys and end with the statuses that they had in re
   }, build);
 });
 
-Deno.test({
-  name: `all of that is so beside servers of ${RELEASED}, too`,
-  ignore: !hasSources(RELEASED),
-  async fn() {
+Deno.test(
+  `all of that is so beside servers of ${RELEASED}, too`,
+  { ignore: !hasSources(RELEASED) },
+  async () => {
     const old = await buildReleased(temporaryDirectory(), RELEASED);
     await withHarness(async (harness) => {
       const servers = processes(harness);
@@ -41,4 +41,4 @@ Deno.test({
       assertEquals(missing, []);
     }, old);
   },
-});
+);

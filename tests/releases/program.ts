@@ -3,17 +3,11 @@
 import { join } from "@std/path";
 import { type EndingSignal, watchSignals } from "../../lib/tools/cli/interruption.ts";
 import { type CommandTable, runProgram } from "../../lib/tools/cli/program.ts";
-import { eventually } from "../e2e/harness.ts";
+import { eventually, type Finished } from "../e2e/harness.ts";
 import { FakeTerminal } from "../tools/cli/fake_terminal.ts";
 import { commandsOf } from "./surface.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
-
-export interface Ran {
-  readonly code: number;
-  readonly stdout: string;
-  readonly stderr: string;
-}
 
 /** A command that runs until a signal ends it. */
 export interface Started {
@@ -22,6 +16,8 @@ export interface Started {
   /** Resolves with its exit status. */
   end(signal: "SIGINT" | "SIGTERM"): Promise<number>;
 }
+
+type OnStart = Parameters<typeof runProgram>[1]["onStart"];
 
 export class Program {
   private readonly servers: {
@@ -38,9 +34,9 @@ export class Program {
   }
 
   /** Runs a command to its end. */
-  async run(words: readonly string[], input = ""): Promise<Ran> {
+  async run(words: readonly string[], input = ""): Promise<Finished> {
     const terminal = new FakeTerminal({ input: [input] });
-    const code = await this.begin(words, terminal, new AbortController());
+    const code = await this.begin(words, terminal, () => new AbortController().signal);
     return { code, stdout: terminal.stdout, stderr: terminal.stderr };
   }
 
@@ -48,11 +44,11 @@ export class Program {
   async serve(words: readonly string[]): Promise<void> {
     const terminal = new FakeTerminal({ staysOpen: true });
     const signal = new AbortController();
-    const ended = this.begin(words, terminal, signal);
+    const ended = this.begin(words, terminal, () => signal.signal);
     this.servers.push({ signal, ended });
     const listening = eventually(
       `trilog ${words[0]} to listen`,
-      () => terminal.stderr.includes("listening on") || null,
+      () => terminal.stderr.includes("listening on"),
     );
     const first = await Promise.race([ended, listening.then(() => null)]);
     if (first !== null) {
@@ -65,18 +61,13 @@ export class Program {
     const terminal = new FakeTerminal({ staysOpen: true });
     const listeners = new Map<EndingSignal, () => void>();
     const exited = Promise.withResolvers<number>();
-    const ended = runProgram(words, {
-      version: "",
-      commands: this.commands,
-      terminal,
-      onStart: (interruption) =>
-        watchSignals(interruption, {
-          listen: (signal, run) => listeners.set(signal, run),
-          exit: exited.resolve,
-          hasTerminal: true,
-        }),
-    });
-    await eventually(`a word of trilog ${words[0]}`, () => terminal.screen !== "" || null);
+    const ended = this.begin(words, terminal, (interruption) =>
+      watchSignals(interruption, {
+        listen: (signal, run) => listeners.set(signal, run),
+        exit: exited.resolve,
+        hasTerminal: true,
+      }));
+    await eventually(`a word of trilog ${words[0]}`, () => terminal.screen !== "");
     return {
       stdout: () => terminal.stdout,
       end(signal) {
@@ -92,16 +83,7 @@ export class Program {
     return await Promise.all(this.servers.splice(0).map(({ ended }) => ended));
   }
 
-  private begin(
-    words: readonly string[],
-    terminal: FakeTerminal,
-    { signal }: AbortController,
-  ): Promise<number> {
-    return runProgram(words, {
-      version: "",
-      commands: this.commands,
-      terminal,
-      onStart: () => signal,
-    });
+  private begin(words: readonly string[], terminal: FakeTerminal, onStart: OnStart) {
+    return runProgram(words, { version: "", commands: this.commands, terminal, onStart });
   }
 }

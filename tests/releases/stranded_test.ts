@@ -4,7 +4,7 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import * as present from "trilog/client";
 import { LATER_TERMS } from "../../lib/consensus/storage/first_terms.ts";
-import { eventually, freePort, withHarness } from "../e2e/harness.ts";
+import { eventually, freePort, skippedIf } from "../e2e/harness.ts";
 import { buildReleased, hasSources, RELEASED } from "./builds.ts";
 import { type Library, messagesOf } from "./messages.ts";
 import { unpackInto } from "./stored.ts";
@@ -12,37 +12,34 @@ import { unpackInto } from "./stored.ts";
 const FIRST = join(import.meta.dirname!, "2379b67");
 const LEADS = /became leader .*group=p\/1\/\S+ term=(\d+)\n/;
 
-Deno.test({
-  name: `what ${RELEASED} refused to open, and left changed, opens with all its messages`,
-  ignore: !hasSources(RELEASED),
-  fn: () =>
-    withHarness(async (harness) => {
-      const folder = harness.temporaryDirectory();
-      unpackInto(folder, Deno.readFileSync(join(FIRST, "stored")));
-      const { messages } = JSON.parse(Deno.readTextFileSync(join(FIRST, "answers.json")));
-      const released = await buildReleased(folder, RELEASED);
-      const address = () => `127.0.0.1:${freePort()}`;
-      const words = (id: string, listen: string) => {
-        return ["--id", id, "--listen", listen, "--data", join(folder, "queue-hard", id)];
-      };
-      const managers = ["m1", "m2", "m3"].map((id) => [id, address()]);
-      const peers = managers.map((pair) => pair.join("=")).join(",");
-      const bootstrap = managers.map(([, listen]) => listen).join(",");
-      const brokers = ["b1", "b2", "b3"]
-        .map((id) => ["broker", ...words(id, address()), "--managers", bootstrap]);
-      for (const broker of brokers) {
-        const { stderr } = await harness.runWith(released, broker);
-        assertStringIncludes(stderr, "the snapshot's version is not known here");
-      }
-      for (const [id, listen] of managers) {
-        harness.start("manager", ...words(id, listen), "--peers", peers);
-      }
-      const running = brokers.map((broker) => harness.start(...broker));
-      const read = () => messagesOf(present as Library, bootstrap, Object.keys(messages));
-      assertEquals(await eventually("all messages", read), messages);
-      // Only by such a term are the entries decided as the first release did.
-      const said = () => running.map((broker) => broker.text("stderr")).join("");
-      const [, term] = await eventually("a leader's line", () => LEADS.exec(said()));
-      assert(Number(term) > LATER_TERMS, term);
-    }),
+const { test } = skippedIf(!hasSources(RELEASED));
+
+test(`what ${RELEASED} refused to open, and left changed, opens with all its messages`, async (harness) => {
+  const folder = harness.temporaryDirectory();
+  unpackInto(folder, Deno.readFileSync(join(FIRST, "stored")));
+  const { messages } = JSON.parse(Deno.readTextFileSync(join(FIRST, "answers.json")));
+  const released = await buildReleased(folder, RELEASED);
+  const address = () => `127.0.0.1:${freePort()}`;
+  const words = (id: string, listen: string) => {
+    return ["--id", id, "--listen", listen, "--data", join(folder, "queue-hard", id)];
+  };
+  const managers = ["m1", "m2", "m3"].map((id) => [id, address()]);
+  const peers = managers.map((pair) => pair.join("=")).join(",");
+  const bootstrap = managers.map(([, listen]) => listen).join(",");
+  const brokers = ["b1", "b2", "b3"]
+    .map((id) => ["broker", ...words(id, address()), "--managers", bootstrap]);
+  for (const broker of brokers) {
+    const { stderr } = await harness.runWith(released, broker);
+    assertStringIncludes(stderr, "the snapshot's version is not known here");
+  }
+  for (const [id, listen] of managers) {
+    harness.start("manager", ...words(id, listen), "--peers", peers);
+  }
+  const running = brokers.map((broker) => harness.start(...broker));
+  const read = () => messagesOf(present as Library, bootstrap, Object.keys(messages));
+  assertEquals(await eventually("all messages", read), messages);
+  // Only by such a term are the entries decided as the first release did.
+  const said = () => running.map((broker) => broker.text("stderr")).join("");
+  const [, term] = await eventually("a leader's line", () => LEADS.exec(said()));
+  assert(Number(term) > LATER_TERMS, term);
 });

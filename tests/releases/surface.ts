@@ -7,6 +7,7 @@
  */
 
 import { join, toFileUrl } from "@std/path";
+import { outputOf } from "../programs.ts";
 import { httpLines, kafkaLines, metricLines } from "./service_surface.ts";
 
 interface Flag {
@@ -84,9 +85,8 @@ async function exportLines(source: string): Promise<string[]> {
   const { exports } = JSON.parse(Deno.readTextFileSync(join(source, "deno.json")));
   const modules = Object.entries<string>(exports).filter(([name]) => name !== ".");
   const lines = modules.map(async ([name, path]) => {
-    const args = ["doc", "--json", path];
-    const { stdout } = await new Deno.Command(Deno.execPath(), { args, cwd: source }).output();
-    const { nodes } = JSON.parse(new TextDecoder().decode(stdout));
+    const printed = await outputOf([Deno.execPath(), "doc", "--json", path], { cwd: source });
+    const { nodes } = JSON.parse(printed);
     const [{ symbols }] = Object.values<{ symbols: readonly Documented[] }>(nodes);
     return [
       `module ${path}`,
@@ -123,14 +123,13 @@ function wordsOf(type: unknown): string[] {
 /** The lines, without those of metrics. */
 export async function surfaceOf(source: string): Promise<string[]> {
   const commands = await commandsOf(source);
-  const lines = [
+  return [
     ...commands.flatMap((command) => [...commandLines(command, "")]),
     ...await errorLines(source),
     ...await exportLines(source),
     ...await httpLines(source),
     ...await kafkaLines(source),
   ];
-  return lines;
 }
 
 if (import.meta.main) {

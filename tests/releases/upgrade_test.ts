@@ -2,10 +2,10 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import kafkajs from "kafkajs/index.js";
 import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
 import { Magic, readLevel } from "../../lib/consensus/storage/file_format.ts";
 import { IDENTITY_FILE } from "../../lib/consensus/storage/layout.ts";
+import { kafkaOf, withAdmin } from "../clients/kafka/kafkajs_client.ts";
 import {
   eventually,
   type Finished,
@@ -40,6 +40,20 @@ function builds(): Promise<Builds> {
   })();
 }
 
+/** Declares a test whose servers begin as the old release. */
+function fromOld(name: string, run: (harness: Harness, builds: Builds) => Promise<void>): void {
+  Deno.test(`${name}${why}`, { ignore }, async () => {
+    const all = await builds();
+    await withHarness((harness) => run(harness, all), all.old);
+  });
+}
+
+/** What runs `trilog cluster level` of a build with more flags. */
+function levelCommand(harness: Harness, build: string, bootstrap: string) {
+  return (...flags: string[]) =>
+    harness.runWith(build, ["cluster", "level", ...flags, "--bootstrap", bootstrap]);
+}
+
 /** Asks again until all servers are connected: one that was just replaced may not be yet. */
 async function levelIs(wanted: RegExp, ask: () => Promise<Finished>): Promise<void> {
   await eventually(`${wanted}`, async () => {
@@ -72,7 +86,7 @@ class Load {
     const { sent, producer } = this;
     const lines = this.consumer.lines("stdout");
     await eventually(`message ${sent}`, () => {
-      return lines.length >= sent || producer.exited || null;
+      return lines.length >= sent || producer.exited;
     }, 120_000);
     assert(!producer.exited || lines.length >= sent, producer.text("stderr"));
   }
@@ -88,7 +102,7 @@ class Load {
     await this.producer.endInput().catch(() => {});
     assertEquals(await this.producer.status(), 0, this.producer.text("stderr"));
     const lines = this.consumer.lines("stdout");
-    await eventually("the last message", () => lines.length >= this.sent || null, 120_000);
+    await eventually("the last message", () => lines.length >= this.sent, 120_000);
     assertEquals(this.consumer.lines("stdout"), this.expected);
     assert(!this.consumer.exited, this.consumer.text("stderr"));
   }
@@ -114,24 +128,9 @@ class Positions {
     }, 60_000);
   }
 
-  // deno-lint-ignore no-explicit-any
-  private async withKafka(run: (admin: any) => Promise<any>): Promise<any> {
-    const brokers = this.cluster.brokers.map(({ address }) => address);
-    const admin = new kafkajs.Kafka({ brokers, logLevel: kafkajs.logLevel.NOTHING }).admin();
-    await admin.connect();
-    try {
-      return await run(admin);
-    } finally {
-      await admin.disconnect();
-    }
-  }
-
   private async consumed(): Promise<string> {
-    const { message } = await this.ask("POST /consumer/consume", {
-      topic: "marks",
-      consumer_id: this.consumer,
-    });
-    return message;
+    const parameters = { topic: "marks", consumer_id: this.consumer };
+    return (await this.ask("POST /consumer/consume", parameters)).message;
   }
 
   async make(): Promise<void> {
@@ -140,13 +139,8 @@ class Positions {
     await cluster.done(["produce", "marks"], "0\n1\n2\n3\n4\n5\n");
     const read = await cluster.done(["consume", "marks", "--group", "early", "--max", "3"]);
     assertEquals(read, "0\n1\n2\n");
-    await this.withKafka((admin) =>
-      admin.setOffsets({
-        groupId: "kafka",
-        topic: "marks",
-        partitions: [{ partition: 0, offset: "4" }],
-      })
-    );
+    const kept = { groupId: "kafka", topic: "marks", partitions: [{ partition: 0, offset: "4" }] };
+    await withAdmin(kafkaOf(cluster.brokerAddresses), (admin) => admin.setOffsets(kept));
     const registered = await this.ask("POST /consumer/register", { topic: "marks" });
     this.consumer = registered.consumer_id;
     assertEquals(await this.consumed(), "0");
@@ -169,9 +163,9 @@ class Positions {
     const { cluster } = this;
     const read = await cluster.done(["consume", "marks", "--group", "early", "--max", "1"]);
     assertEquals(read, "3\n");
-    const [{ partitions: [kept] }] = await this.withKafka((admin) =>
-      admin.fetchOffsets({ groupId: "kafka", topics: ["marks"] })
-    );
+    const wanted = { groupId: "kafka", topics: ["marks"] };
+    const kafka = kafkaOf(cluster.brokerAddresses);
+    const [{ partitions: [kept] }] = await withAdmin(kafka, (admin) => admin.fetchOffsets(wanted));
     assertEquals(kept.offset, "4");
     assertEquals(await this.consumed(), "1");
   }
@@ -216,95 +210,74 @@ const orders: readonly Order[] = [
 ];
 
 for (const { name, turns, tried } of orders) {
-  Deno.test({
-    name: `a cluster is upgraded with kills and a way back, and no client notices: ${name}${why}`,
-    ignore,
-    async fn() {
-      const { old, present } = await builds();
-      await withHarness(async (harness) => {
-        const cluster = new QueueCluster(harness);
-        await cluster.ready();
-        await cluster.createTopic("logs");
-        const load = new Load(cluster, "logs");
+  fromOld(
+    `a cluster is upgraded with kills and a way back, and no client notices: ${name}`,
+    async (harness, { old, present }) => {
+      const cluster = await QueueCluster.started(harness);
+      await cluster.createTopic("logs");
+      const load = new Load(cluster, "logs");
+      await load.passes();
+      const step = async (server: Server, build: string) => {
+        await replace(harness, server, build, true);
+        await settled(cluster);
         await load.passes();
-        const step = async (server: Server, build: string) => {
-          await replace(harness, server, build, true);
-          await settled(cluster);
-          await load.passes();
-        };
-        const level = (...flags: string[]) => {
-          const at = ["--bootstrap", cluster.bootstrap];
-          return harness.runWith(present, ["cluster", "level", ...flags, ...at]);
-        };
-        const replaced: Server[] = [];
-        for (const turn of turns) {
-          for (const server of await turn(cluster)) {
-            if (replaced.length === cluster.servers.length - 1) {
-              const { code, stderr } = await eventually("a refusal or a raise", async () => {
-                const answer = await level("--raise");
-                return answer.stderr.includes("(unavailable)") ? null : answer;
-              });
-              assertMatch(stderr, /(the leader|[mb][123]) takes part up to level 1 only/);
-              assertEquals(code, 1);
-            }
-            await step(server, present);
-            replaced.push(server);
-            if (replaced.length !== tried) continue;
-            // Before the raise the way back is open.
-            for (const build of [old, present]) {
-              for (const again of [replaced[0], server]) await step(again, build);
-            }
+      };
+      const level = levelCommand(harness, present, cluster.bootstrap);
+      const replaced: Server[] = [];
+      for (const turn of turns) {
+        for (const server of await turn(cluster)) {
+          if (replaced.length === cluster.servers.length - 1) {
+            const { code, stderr } = await eventually("a refusal or a raise", async () => {
+              const answer = await level("--raise");
+              return answer.stderr.includes("(unavailable)") ? null : answer;
+            });
+            assertMatch(stderr, /(the leader|[mb][123]) takes part up to level 1 only/);
+            assertEquals(code, 1);
+          }
+          await step(server, present);
+          replaced.push(server);
+          if (replaced.length !== tried) continue;
+          // Before the raise the way back is open.
+          for (const build of [old, present]) {
+            for (const again of [replaced[0], server]) await step(again, build);
           }
         }
-        await levelIs(/^level 1; all servers know level 2/, level);
-        await levelIs(/^level 2/, () => level("--raise"));
-        await load.passes();
-        await refusesOld(harness, cluster, load, { old, present });
-        await load.end();
-      }, old);
+      }
+      await levelIs(/^level 1; all servers know level 2/, level);
+      await levelIs(/^level 2/, () => level("--raise"));
+      await load.passes();
+      await refusesOld(harness, cluster, load, { old, present });
+      await load.end();
     },
-  });
+  );
 }
 
-Deno.test({
-  name: `groups, Kafka clients and HTTP consumers go on where they were after an upgrade${why}`,
-  ignore,
-  async fn() {
-    const { old, present } = await builds();
-    await withHarness(async (harness) => {
-      const cluster = new QueueCluster(harness, { http: true });
-      await cluster.ready();
-      const positions = new Positions(harness, cluster, present);
-      await positions.make();
-      await cluster.createTopic("logs");
-      // A member of the old release commits all the time.
-      const load = new Load(cluster, "logs", "--group", "g", "--session-timeout", "60s");
-      await load.passes();
-      for (const servers of [cluster.managers, cluster.brokers]) {
-        await Promise.all(servers.map((server) => replace(harness, server, present, false)));
-      }
-      await settled(cluster);
-      const at = ["--bootstrap", cluster.bootstrap];
-      await levelIs(
-        /^level 2/,
-        () => harness.runWith(present, ["cluster", "level", "--raise", ...at]),
-      );
-      await load.passes();
-      await positions.move();
-      await positions.goOn();
-      await load.end();
-      const described = await cluster.done(["group", "describe", "early", "--json"]);
-      assertEquals(JSON.parse(described).partitions[0].committed, 4);
-      const listed = (await cluster.done(["group", "list", "--json"])).trim().split("\n");
-      const names = listed.map((line) => JSON.parse(line).group);
-      assertEquals(
-        names.sort(),
-        ["early", "g", "kafka"],
-        "the old release's command asks managers",
-      );
-    }, old);
+fromOld(
+  "groups, Kafka clients and HTTP consumers go on where they were after an upgrade",
+  async (harness, { present }) => {
+    const cluster = await QueueCluster.started(harness, { http: true });
+    const positions = new Positions(harness, cluster, present);
+    await positions.make();
+    await cluster.createTopic("logs");
+    // A member of the old release commits all the time.
+    const load = new Load(cluster, "logs", "--group", "g", "--session-timeout", "60s");
+    await load.passes();
+    for (const servers of [cluster.managers, cluster.brokers]) {
+      await Promise.all(servers.map((server) => replace(harness, server, present, false)));
+    }
+    await settled(cluster);
+    await levelIs(/^level 2/, () => levelCommand(harness, present, cluster.bootstrap)("--raise"));
+    await load.passes();
+    await positions.move();
+    await positions.goOn();
+    await load.end();
+    const described = await cluster.done(["group", "describe", "early", "--json"]);
+    assertEquals(JSON.parse(described).partitions[0].committed, 4);
+    const listed = (await cluster.done(["group", "list", "--json"])).trim().split("\n");
+    const names = listed.map((line) => JSON.parse(line).group);
+    assertEquals(names.sort(), ["early", "g", "kafka"], "the old release's command asks managers");
   },
-});
+);
 
 /**
  * After the raise the old build refuses a directory, and changes nothing. A partition follows when it is
@@ -331,45 +304,40 @@ async function refusesOld(
   await settled(cluster);
 }
 
-Deno.test({
-  name:
-    "servers of this and of the next release in one cluster lose no topic and repeat no message",
-  async fn() {
-    const { present, next } = await builds();
-    await withHarness(async (harness) => {
-      const cluster = new QueueCluster(harness);
-      await cluster.ready();
-      await cluster.createTopic("logs");
-      const load = new Load(cluster, "logs", "--group", "g", "--session-timeout", "60s");
-      const ask = (program: string, ...args: string[]) =>
-        harness.runWith(program, [...args, "--bootstrap", cluster.bootstrap]);
-      const topics = ["logs"];
-      for (const [at, server] of cluster.servers.toReversed().entries()) {
-        const again = await ask(next, "topic", "create", "logs");
-        assertMatch(again.stderr, /it exists/);
-        await replace(harness, server, next, at % 2 === 0);
-        await settled(cluster);
-        await load.passes();
-        const name = `t${at}`;
-        assertEquals((await ask(at % 2 === 0 ? present : next, "topic", "create", name)).code, 0);
-        topics.push(name);
-      }
-      const early = await ask(next, "topic", "create", "owned-1");
-      assertMatch(early.stderr, /Cannot run topics.create with owner: the cluster is of level 2/);
-      await levelIs(/^level 3/, () => ask(next, "cluster", "level", "--raise"));
-      assertMatch((await ask(next, "topic", "create", "logs")).stderr, /there is one of that name/);
-      assertEquals((await ask(next, "topic", "create", "owned-1")).code, 0);
-      await load.end();
-      // All of them come back from logs and snapshots that have both levels.
-      for (const server of cluster.servers) await replace(harness, server, next, true);
+Deno.test("servers of this and of the next release in one cluster lose no topic and repeat no message", async () => {
+  const { present, next } = await builds();
+  await withHarness(async (harness) => {
+    const cluster = await QueueCluster.started(harness);
+    await cluster.createTopic("logs");
+    const load = new Load(cluster, "logs", "--group", "g", "--session-timeout", "60s");
+    const ask = (program: string, ...args: string[]) =>
+      harness.runWith(program, [...args, "--bootstrap", cluster.bootstrap]);
+    const topics = ["logs"];
+    for (const [at, server] of cluster.servers.toReversed().entries()) {
+      const again = await ask(next, "topic", "create", "logs");
+      assertMatch(again.stderr, /it exists/);
+      await replace(harness, server, next, at % 2 === 0);
       await settled(cluster);
-      const kept = (await ask(present, "consume", "logs")).stdout;
-      assertEquals(kept, load.expected.map((line) => `${line}\n`).join(""));
-      const listed = (await ask(present, "topic", "list", "--json")).stdout.trim().split("\n");
-      const names = listed.map((line) => JSON.parse(line).topic ?? JSON.parse(line).name);
-      assertEquals(names.sort(), [...topics, "owned-1"].sort());
-    }, present);
-  },
+      await load.passes();
+      const name = `t${at}`;
+      assertEquals((await ask(at % 2 === 0 ? present : next, "topic", "create", name)).code, 0);
+      topics.push(name);
+    }
+    const early = await ask(next, "topic", "create", "owned-1");
+    assertMatch(early.stderr, /Cannot run topics.create with owner: the cluster is of level 2/);
+    await levelIs(/^level 3/, () => ask(next, "cluster", "level", "--raise"));
+    assertMatch((await ask(next, "topic", "create", "logs")).stderr, /there is one of that name/);
+    assertEquals((await ask(next, "topic", "create", "owned-1")).code, 0);
+    await load.end();
+    // All of them come back from logs and snapshots that have both levels.
+    for (const server of cluster.servers) await replace(harness, server, next, true);
+    await settled(cluster);
+    const kept = (await ask(present, "consume", "logs")).stdout;
+    assertEquals(kept, load.expected.map((line) => `${line}\n`).join(""));
+    const listed = (await ask(present, "topic", "list", "--json")).stdout.trim().split("\n");
+    const names = listed.map((line) => JSON.parse(line).topic ?? JSON.parse(line).name);
+    assertEquals(names.sort(), [...topics, "owned-1"].sort());
+  }, present);
 });
 
 /** A bank or a store: three nodes, and a terminal of the old release that works without a pause. */
@@ -397,47 +365,42 @@ const kinds: readonly Kind[] = [
 ];
 
 for (const { program, nodeFlags, command, answer } of kinds) {
-  Deno.test({
-    name: `an upgrade of \`${program}\` node by node loses and repeats nothing${why}`,
-    ignore,
-    async fn() {
-      const { old, present } = await builds();
-      await withHarness(async (harness) => {
-        const directory = harness.temporaryDirectory();
-        const places = ["n1", "n2", "n3"].map((id) => ({ id, address: `127.0.0.1:${freePort()}` }));
-        const peers = places.map(({ id, address }) => `${id}=${address}`).join(",");
-        const nodes = places.map(({ id, address }) => {
-          const own = ["--id", id, "--listen", address, "--data", join(directory, id)];
-          const args = [program, ...own, "--peers", peers, ...nodeFlags];
-          return { args, process: harness.start(...args) };
-        });
-        const addresses = places.map(({ address }) => address).join(",");
-        const terminal = harness.start(program, "--connect", addresses, "--timeout", "60s");
-        let done = 0;
-        const works = async (times: number) => {
-          for (const end = done + times; done < end;) {
-            done += 1;
-            await terminal.write(`${command(done)}\n`);
-            const { text } = await terminal.line("stdout", /./, { from: done - 1 });
-            assertEquals(text, answer(done));
-          }
-        };
-        const level = (...flags: string[]) =>
-          harness.runWith(present, ["cluster", "level", ...flags, "--bootstrap", addresses]);
-        await works(10);
-        for (const [at, node] of nodes.entries()) {
-          await replace(harness, node, present, at !== 1);
-          await works(20);
+  fromOld(
+    `an upgrade of \`${program}\` node by node loses and repeats nothing`,
+    async (harness, { present }) => {
+      const directory = harness.temporaryDirectory();
+      const places = ["n1", "n2", "n3"].map((id) => ({ id, address: `127.0.0.1:${freePort()}` }));
+      const peers = places.map(({ id, address }) => `${id}=${address}`).join(",");
+      const nodes = places.map(({ id, address }) => {
+        const own = ["--id", id, "--listen", address, "--data", join(directory, id)];
+        const args = [program, ...own, "--peers", peers, ...nodeFlags];
+        return { args, process: harness.start(...args) };
+      });
+      const addresses = places.map(({ address }) => address).join(",");
+      const terminal = harness.start(program, "--connect", addresses, "--timeout", "60s");
+      let done = 0;
+      const works = async (times: number) => {
+        for (const end = done + times; done < end;) {
+          done += 1;
+          await terminal.write(`${command(done)}\n`);
+          const { text } = await terminal.line("stdout", /./, { from: done - 1 });
+          assertEquals(text, answer(done));
         }
-        await levelIs(/^level 1; all servers know level 2/, level);
-        await levelIs(/^level 2/, () => level("--raise"));
+      };
+      const level = levelCommand(harness, present, addresses);
+      await works(10);
+      for (const [at, node] of nodes.entries()) {
+        await replace(harness, node, present, at !== 1);
         await works(20);
-        // All of them replay a log that has both levels.
-        await Promise.all(nodes.map((node) => replace(harness, node, present, true)));
-        await works(20);
-        await terminal.endInput();
-        assertEquals(await terminal.status(), 0);
-      }, old);
+      }
+      await levelIs(/^level 1; all servers know level 2/, level);
+      await levelIs(/^level 2/, () => level("--raise"));
+      await works(20);
+      // All of them replay a log that has both levels.
+      await Promise.all(nodes.map((node) => replace(harness, node, present, true)));
+      await works(20);
+      await terminal.endInput();
+      assertEquals(await terminal.status(), 0);
     },
-  });
+  );
 }

@@ -1,5 +1,7 @@
 /** A bar chart as SVG that reads well on a light and on a dark page. */
 
+import { escaped } from "../../../lib/tools/failure/view.ts";
+
 export interface Bar {
   readonly label: string;
   readonly value: number;
@@ -29,10 +31,6 @@ text { font: 12px system-ui, sans-serif; fill: #24292f }
   .bar { fill: #6e7681 }
   .ours { fill: #58a6ff }
 }`;
-
-function escaped(text: string): string {
-  return text.replace(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`);
-}
 
 /** Each group has a scale of its own: its longest bar is its largest value. */
 export function barChart(title: string, groups: readonly Group[]): string {

@@ -1,9 +1,9 @@
 /** The program in go/, which loads NATS, RabbitMQ and etcd through their own Go clients. */
 
 import { join } from "@std/path";
-import { findProgram } from "../../programs.ts";
+import { findProgram, outputOf } from "../../programs.ts";
 import { withServerMicros } from "../processor_time.ts";
-import { type Figures, oneWidth, outputOf, type QueueLoad } from "./peer.ts";
+import { type Figures, oneWidth, type QueueLoad } from "./peer.ts";
 
 const PROGRAM = join(import.meta.dirname!, "../../../dist/peers/load");
 const DURATION = "1500ms";
@@ -44,10 +44,10 @@ export class GoClient {
 
   private async run(action: string, flags: Record<string, string | number>): Promise<Figures> {
     const cwd = join(import.meta.dirname!, "go");
-    await (built ??= outputOf("go", ["build", "-buildvcs=false", "-o", PROGRAM, "."], { cwd }));
+    await (built ??= outputOf(["go", "build", "-buildvcs=false", "-o", PROGRAM, "."], { cwd }));
     const addresses = this.ports.map((port) => `127.0.0.1:${port}`).join(",");
     const words = Object.entries({ ...flags, addresses, duration: DURATION })
       .map(([name, value]) => `-${name}=${value}`);
-    return JSON.parse(await outputOf(PROGRAM, [...words, this.system, action]));
+    return JSON.parse(await outputOf([PROGRAM, ...words, this.system, action]));
   }
 }

@@ -2,8 +2,9 @@
 
 import { join } from "@std/path";
 import { eventually, freePort } from "../../e2e/harness.ts";
+import { outputOf } from "../../programs.ts";
 import { classPath, gapsOfKills, hasJava, KAFKA_VERSION, KafkaClients } from "./kafka_clients.ts";
-import { listening, oneWidth, outputOf, type Peer } from "./peer.ts";
+import { listening, oneWidth, type Peer } from "./peer.ts";
 
 /** Those of kafka-server-start.sh. */
 const MACHINE = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
@@ -21,7 +22,7 @@ export const kafka: Peer = {
     const files = ports.map((_, at) => writeSettings(directory, at, ports, controllers));
     const format = ["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c"];
     await Promise.all(
-      files.map((file) => outputOf("java", ["-XX:TieredStopAtLevel=1", ...path, ...format, file])),
+      files.map((file) => outputOf(["java", "-XX:TieredStopAtLevel=1", ...path, ...format, file])),
     );
     const launch = (at: number) =>
       harness.startCommand("java", ...MACHINE, ...path, "kafka.Kafka", files[at]).pid;

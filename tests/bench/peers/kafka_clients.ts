@@ -3,8 +3,8 @@
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { type Harness, nowMs, type Running } from "../../e2e/harness.ts";
-import { findProgram, findPython } from "../../programs.ts";
-import { type Figures, type KafkaSide, outputOf } from "./peer.ts";
+import { findProgram, findPython, outputOf } from "../../programs.ts";
+import type { Figures, KafkaSide } from "./peer.ts";
 
 export const KAFKA_VERSION = "4.4.0";
 const LIBRARIES = join(import.meta.dirname!, "../../../dist/peers/kafka");
@@ -22,7 +22,7 @@ export interface KafkaLoad {
 export async function classPath(): Promise<string[]> {
   if (!existsSync(join(LIBRARIES, `kafka-tools-${KAFKA_VERSION}.jar`))) {
     const goal = ["dependency:copy-dependencies", `-DoutputDirectory=${LIBRARIES}`];
-    await outputOf("mvn", ["-q", "-B", "-f", join(import.meta.dirname!, "kafka/pom.xml"), ...goal]);
+    await outputOf(["mvn", "-q", "-B", "-f", join(import.meta.dirname!, "kafka/pom.xml"), ...goal]);
   }
   return ["-cp", `${LIBRARIES}/*`];
 }
@@ -56,14 +56,9 @@ export class KafkaClients {
   async librdkafka(kafka: KafkaSide, { partitions, size, messages }: KafkaLoad): Promise<Figures> {
     const topic = await kafka.topic(partitions);
     const words = ["-P", "-b", kafka.bootstrap, "-t", topic, "-l", this.lines(size, messages)];
+    const settings = ["-X", "acks=all", "-X", "queue.buffering.max.messages=200000"];
     const startMs = nowMs();
-    await outputOf("kcat", [
-      ...words,
-      "-X",
-      "acks=all",
-      "-X",
-      "queue.buffering.max.messages=200000",
-    ]);
+    await outputOf(["kcat", ...words, ...settings]);
     return { perSecond: messages / (nowMs() - startMs) * 1_000 };
   }
 
@@ -74,11 +69,8 @@ export class KafkaClients {
       ...["--topic", await kafka.topic(partitions), "--num-records", String(messages)],
       ...["--throughput", "-1", "--payload-file", this.lines(size, 1_000)],
     );
-    const [, rate] = found(
-      new RegExp(`^${messages} records sent, ([\\d.]+) .* 99th`, "m"),
-      printed,
-    );
-    return { perSecond: Number(rate) };
+    const last = new RegExp(`^${messages} records sent, ([\\d.]+) .* 99th`, "m");
+    return { perSecond: Number(found(last, printed)[1]) };
   }
 
   /** kafka-consumer-perf-test, without the time that it takes to join its group. */
@@ -100,10 +92,8 @@ export class KafkaClients {
       ));
     const from = tools.lines("stdout").length;
     await tools.write(`${words.join("\t")}\n`);
-    const { text, place } = await tools.line("stdout", /^status /, {
-      from,
-      patienceMs: PATIENCE_MS,
-    });
+    const wait = { from, patienceMs: PATIENCE_MS };
+    const { text, place } = await tools.line("stdout", /^status /, wait);
     const printed = tools.lines("stdout").slice(from, place).join("\n");
     if (text !== "status 0") throw new Error(`Cannot run ${words.join(" ")}: ${printed}`);
     return printed;
@@ -114,10 +104,8 @@ export class KafkaClients {
     const path = join(this.directory, `${size}-${count}`);
     if (existsSync(path)) return path;
     const line = () => crypto.getRandomValues(new Uint8Array(size)).toHex().slice(0, size) + "\n";
-    Deno.writeTextFileSync(
-      path,
-      Array.from({ length: 1_000 }, line).join("").repeat(count / 1_000),
-    );
+    const thousand = Array.from({ length: 1_000 }, line).join("");
+    Deno.writeTextFileSync(path, thousand.repeat(count / 1_000));
     return path;
   }
 }

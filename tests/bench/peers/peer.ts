@@ -53,21 +53,6 @@ export function versionOf(program: string | null, ...args: string[]): string | n
   return /\d+\.\d+\.\d+/.exec(new TextDecoder().decode(stdout))?.[0] ?? "unknown";
 }
 
-/** What a program prints, which must succeed. It may take minutes. */
-export async function outputOf(
-  program: string,
-  args: readonly string[],
-  options: Pick<Deno.CommandOptions, "cwd" | "env"> = {},
-): Promise<string> {
-  const { success, stdout, stderr } = await new Deno.Command(program, {
-    ...options,
-    args: [...args],
-  }).output();
-  const [printed, errors] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
-  if (success) return printed;
-  throw new Error(`Cannot run ${program} ${args.join(" ")}: ${errors}${printed}`);
-}
-
 /** Waits until something listens at each of these ports. */
 export async function listening(ports: readonly number[]): Promise<void> {
   for (const port of ports) {

@@ -3,8 +3,9 @@
 import { existsSync } from "@std/fs";
 import { dirname, join } from "@std/path";
 import { freePort, type Harness } from "../../e2e/harness.ts";
+import { outputOf } from "../../programs.ts";
 import { GoClient, hasGo } from "./go_client.ts";
-import { listening, outputOf, type Peer } from "./peer.ts";
+import { listening, type Peer } from "./peer.ts";
 
 /** Debian's programs on the PATH change the user; these are what they run. */
 const DEBIAN = "/usr/lib/rabbitmq/bin/rabbitmqctl";
@@ -49,7 +50,7 @@ export const rabbitmq: Peer = {
       startWith(harness, { ...env, ...nodeSettings(home, at, port) }, server);
     }
     await listening(ports);
-    await outputOf(control, ["-n", "r0@localhost", "await_online_nodes", "3"], { env });
+    await outputOf([control, "-n", "r0@localhost", "await_online_nodes", "3"], { env });
     const pids = [0, 1, 2].map((at) => Number(Deno.readTextFileSync(join(home, `${at}.pid`))));
     const client = new GoClient("rabbitmq", ports, pids);
     return {

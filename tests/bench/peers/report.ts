@@ -1,9 +1,10 @@
 /** What docs/ keeps of the measurements: every single figure, a table of medians, and a chart. */
 
 import { join } from "@std/path";
+import { outputOf } from "../../programs.ts";
 import { markdownTable, writeReadmeTable } from "../../readme_table.ts";
 import { barChart } from "./chart.ts";
-import { outputOf, type Peer } from "./peer.ts";
+import type { Peer } from "./peer.ts";
 import { median } from "../figures.ts";
 import { PARTS, type Row, shown } from "./rows.ts";
 
@@ -79,6 +80,6 @@ export async function keep(fresh: readonly Result[], peers: readonly Peer[]): Pr
   Deno.writeTextFileSync(RESULTS, results.map((result) => `${JSON.stringify(result)}\n`).join(""));
   const chart = join(DOCS, "figures/peers.svg");
   Deno.writeTextFileSync(chart, chartOf(results, peers));
-  await outputOf(Deno.execPath(), ["fmt", "--quiet", chart]);
+  await outputOf([Deno.execPath(), "fmt", "--quiet", chart]);
   await writeReadmeTable("peers", tableOf(results, peers), join(DOCS, "figures.md"));
 }

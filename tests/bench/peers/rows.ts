@@ -1,8 +1,7 @@
 /** What is measured of the systems, in parts that can be run alone, and how a figure reads. */
 
-import { nowMs, sleep } from "../../e2e/harness.ts";
-import { median } from "../figures.ts";
-import { memoryMiB, processorMicros } from "../processor_time.ts";
+import { median, whole } from "../figures.ts";
+import { memoryMiB, percentOfCore } from "../processor_time.ts";
 import { hasJava, hasKcat, type KafkaClients } from "./kafka_clients.ts";
 import type { Figures, Nodes } from "./peer.ts";
 
@@ -83,11 +82,8 @@ function consuming(): Load {
 
 function publishing(queues: number, size: number): Load {
   const title = `own client, ${shape(size, queues)}`;
-  const cost: Row = {
-    title: `${title}: servers' time a message`,
-    field: "serverMicros",
-    unit: " us",
-  };
+  const costTitle = `${title}: servers' time a message`;
+  const cost: Row = { title: costTitle, field: "serverMicros", unit: " us" };
   return {
     rows: [rate(title, queues === 1 && size === 100), ...queues >= 64 ? [cost] : []],
     warmUps: size === 100 ? 1 : 0,
@@ -126,12 +122,8 @@ const idle: Load = {
     { title: "three idle servers: memory", field: "memory", unit: " MiB" },
   ],
   async run(nodes) {
-    const sum = (of: (pid: number) => number) =>
-      nodes.pids().reduce((all, pid) => all + of(pid), 0);
-    const spent = () => sum((pid) => processorMicros(pid).own);
-    const [startMs, before] = [nowMs(), spent()];
-    await sleep(IDLE_MS);
-    return { percent: (spent() - before) / (nowMs() - startMs) / 10, memory: sum(memoryMiB) };
+    const percent = await percentOfCore(nodes.pids(), IDLE_MS);
+    return { percent, memory: memoryMiB(...nodes.pids()) };
   },
 };
 
@@ -182,5 +174,5 @@ export const PARTS: readonly Part[] = [
 /** A figure as people read it. */
 export function shown(value: number, unit: Unit): string {
   const digits = value < 10 && unit !== "" ? value.toFixed(unit === " ms" ? 2 : 1) : null;
-  return `${digits ?? Math.round(value).toLocaleString("en")}${unit}`;
+  return `${digits ?? whole(value)}${unit}`;
 }

@@ -11,11 +11,12 @@
 
 import { parseArgs } from "@std/cli/parse-args";
 import { binary, type Harness, withHarness } from "../../e2e/harness.ts";
+import { outputOf } from "../../programs.ts";
 import { etcd } from "./etcd.ts";
 import { kafka } from "./kafka.ts";
 import { KafkaClients } from "./kafka_clients.ts";
 import { nats } from "./nats.ts";
-import { type Nodes, outputOf, type Peer } from "./peer.ts";
+import type { Nodes, Peer } from "./peer.ts";
 import { rabbitmq } from "./rabbitmq.ts";
 import { keep, type Result, tableOf } from "./report.ts";
 import { type Context, type Load, type Part, PARTS, shown } from "./rows.ts";
@@ -43,7 +44,7 @@ async function measure(load: Load, systems: readonly System[], rounds: number, c
   for (let round = 1 - (warmUps ?? 0); round <= (warmUps === null ? 1 : rounds); round += 1) {
     for (const { name: system, version, nodes } of systems) {
       // What one system has left in the page cache must not be written in the time of the next.
-      await outputOf("sync", []);
+      await outputOf(["sync"]);
       const figures = await load.run(nodes, context);
       for (const { title: row, field, unit } of load.rows) {
         const value = figures?.[field];

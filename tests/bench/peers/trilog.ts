@@ -102,12 +102,7 @@ function benchOf(harness: Harness, app: "kv" | "atm"): (inFlight: number) => Pro
       const { stdout } = await harness.run([app, "--connect", node, "--json"], "status\n");
       return JSON.parse(stdout).leaderAddress;
     });
-    const counts = [
-      "--in-flight",
-      String(inFlight),
-      "--messages",
-      inFlight > 1 ? "150000" : "1500",
-    ];
+    const counts = ["--in-flight", `${inFlight}`, "--messages", inFlight > 1 ? "150000" : "1500"];
     return await figuresOf(harness, [app, "--connect", leader, ...counts]);
   };
 }
@@ -119,15 +114,8 @@ function startNodes(harness: Harness, app: "kv" | "atm"): string {
   const peers = addresses.map((address, at) => `n${at}=${address}`).join(",");
   for (const [at, address] of addresses.entries()) {
     const place = ["--listen", address, "--data", join(directory, String(at))];
-    harness.start(
-      app,
-      "--id",
-      `n${at}`,
-      ...place,
-      "--peers",
-      peers,
-      ...app === "atm" ? ["--serve"] : [],
-    );
+    const serving = app === "atm" ? ["--serve"] : [];
+    harness.start(app, "--id", `n${at}`, ...place, "--peers", peers, ...serving);
   }
   return addresses[0];
 }

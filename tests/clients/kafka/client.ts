@@ -47,6 +47,8 @@ export function withoutRepeats(client: KafkaClient, values: readonly string[]): 
 /** Longest time for a program, on a busy machine. */
 const PROGRAM_MS = 180_000;
 
+const ALL_CODECS = ["none", "gzip", "snappy", "lz4", "zstd"];
+
 /** Runs a program that must succeed; gives what it printed. The input has a pause after each part. */
 async function output(
   harness: Harness,
@@ -81,7 +83,7 @@ export function kcatClient(
   const run = (args: readonly string[], input?: readonly string[], pauseMs?: number) =>
     output(harness, [kcat, "-b", servers, ...secure, ...args], input, pauseMs);
   return {
-    codecs: ["none", "gzip", "snappy", "lz4", "zstd"],
+    codecs: ALL_CODECS,
     isIdempotent: true,
     async produce({ topic, codec, first, count, pauseMs }) {
       const hundreds = Array.from({ length: count / 100 }, (_, hundred) => {
@@ -108,20 +110,13 @@ export async function pythonClient(
   python: string,
   program: "python_client.py" | "confluent_client.py",
 ): Promise<KafkaClient> {
+  const path = join(import.meta.dirname!, program);
   const run = (act: string, ...args: (string | number)[]) =>
-    output(harness, [
-      python,
-      join(import.meta.dirname!, program),
-      act,
-      JSON.stringify(connection),
-      ...args.map(String),
-    ]);
+    output(harness, [python, path, act, JSON.stringify(connection), ...args.map(String)]);
   const isConfluent = program === "confluent_client.py";
   return {
     // kafka-python needs a package more for most of them.
-    codecs: isConfluent
-      ? ["none", "gzip", "snappy", "lz4", "zstd"]
-      : JSON.parse(await run("codecs")),
+    codecs: isConfluent ? ALL_CODECS : JSON.parse(await run("codecs")),
     isIdempotent: isConfluent,
     produce: ({ topic, codec, first, count, pauseMs }) =>
       run("produce", topic, codec, first, count, pauseMs),

@@ -2,9 +2,9 @@
 
 import { join } from "@std/path";
 import { eventually, freePort, type Harness, type Running } from "../../e2e/harness.ts";
+import { asText } from "../../e2e/queue_cluster.ts";
+import { START_MS } from "./java.ts";
 
-/** A Java program takes its time to start on a busy machine. */
-const START_MS = 240_000;
 const JSON_CONVERTER = "org.apache.kafka.connect.json.JsonConverter";
 
 /** What Kafka's config/connect-distributed.properties sets, beside the brokers. */
@@ -32,20 +32,14 @@ export class Connect {
     ...more: readonly string[]
   ) {
     this.directory = harness.temporaryDirectory();
-    const settings = [
-      `bootstrap.servers=${servers}`,
-      `listeners=${this.rest}`,
-      ...SHIPPED,
-      ...more,
-    ];
-    Deno.writeTextFileSync(this.path("worker.properties"), settings.join("\n"));
+    const own = [`bootstrap.servers=${servers}`, `listeners=${this.rest}`];
+    Deno.writeTextFileSync(this.path("worker.properties"), asText([...own, ...SHIPPED, ...more]));
     for (const name of ["from", "to"]) Deno.writeTextFileSync(this.path(name), "");
   }
 
   startWorker(): Running {
-    const [program, ...args] = this.java;
     const worker = "org.apache.kafka.connect.cli.ConnectDistributed";
-    return this.harness.startCommand(program, ...args, worker, this.path("worker.properties"));
+    return this.harness.startCommand(...this.java, worker, this.path("worker.properties"));
   }
 
   async addConnectors(): Promise<void> {
@@ -68,8 +62,7 @@ export class Connect {
   }
 
   add(lines: readonly string[]): void {
-    const text = lines.map((line) => `${line}\n`).join("");
-    Deno.writeTextFileSync(this.path("from"), text, { append: true });
+    Deno.writeTextFileSync(this.path("from"), asText(lines), { append: true });
   }
 
   /** Each line once: a sink writes again what it had not committed when it was killed. */

@@ -2,7 +2,7 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { findProgram } from "../../programs.ts";
+import { execute, findProgram, outputOf } from "../../programs.ts";
 import { eventually, type Running } from "../../e2e/harness.ts";
 
 /** By the directories of their sources: the last library that Maven fetches, and options of the machine. */
@@ -15,11 +15,6 @@ const PROGRAMS = {
   spring: { library: "spring-kafka-4.2.0.jar", options: ["-Xmx256m"] },
 } as const;
 
-async function run(command: string, ...args: string[]): Promise<boolean> {
-  const stdio = { stdin: "null", stdout: "null", stderr: "null" } as const;
-  return (await new Deno.Command(command, { args, ...stdio }).output()).success;
-}
-
 /** Only where a source has changed: programs of other tests may be loading the classes. */
 async function compile(javac: string, sources: string, place: string): Promise<void> {
   const files = [...Deno.readDirSync(sources)].map(({ name }) => join(sources, name))
@@ -27,8 +22,7 @@ async function compile(javac: string, sources: string, place: string): Promise<v
   const text = files.map((path) => Deno.readTextFileSync(path)).join("");
   const compiled = join(place, "classes", "sources.txt");
   if (existsSync(compiled) && Deno.readTextFileSync(compiled) === text) return;
-  const isCompiled = await run(javac, "-cp", `${place}/*`, "-d", `${place}/classes`, ...files);
-  if (!isCompiled) throw new Error(`javac refuses ${sources}`);
+  await outputOf([javac, "-cp", `${place}/*`, "-d", `${place}/classes`, ...files]);
   Deno.writeTextFileSync(compiled, text);
 }
 
@@ -53,7 +47,7 @@ export async function findJavaPrograms(
     const mvn = findProgram("mvn");
     if (mvn === null) return null;
     const goal = ["dependency:copy-dependencies", `-DoutputDirectory=${place}`];
-    if (!await run(mvn, "-q", "-B", "-f", join(sources, "pom.xml"), ...goal)) {
+    if (!(await execute([mvn, "-q", "-B", "-f", join(sources, "pom.xml"), ...goal])).success) {
       console.log(`not installed: ${library}, and Maven does not find it`);
       return null;
     }

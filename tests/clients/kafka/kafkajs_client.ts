@@ -1,41 +1,40 @@
 /** A Kafka client for tests, on kafkajs; returns the lines that the others print. */
 
 // @ts-types="kafkajs/types/index.d.ts"
-import kafkajs from "kafkajs/index.js";
+import kafkajs, { type Admin, type Kafka, type KafkaConfig } from "kafkajs/index.js";
 import { eventually, sleep } from "../../e2e/harness.ts";
 import { type Connection, type KafkaClient, KEYS } from "./client.ts";
 
-const { Kafka, CompressionTypes, logLevel } = kafkajs;
+const { CompressionTypes, logLevel } = kafkajs;
 const codecs = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP };
 /** Topics, among the kinds of things that have settings. */
 const TOPIC = 2;
 
-function kafkaOf({ servers, login }: Connection) {
-  const brokers = servers.split(",");
+/** `more`: settings beside the brokers, whose addresses have commas between them. */
+export function kafkaOf(servers: string, more: Partial<KafkaConfig> = {}): Kafka {
   // By default a connection has one second, with its handshake.
-  const common = {
-    clientId: "test",
-    brokers,
-    logLevel: logLevel.NOTHING,
-    connectionTimeout: 30_000,
-  };
-  if (login === null) return new Kafka(common);
-  const { ca, user: username, password } = login;
-  const sasl = { mechanism: "plain", username, password } as const;
-  return new Kafka({ ...common, ssl: { ca: [Deno.readTextFileSync(ca)] }, sasl });
+  const common = { clientId: "test", logLevel: logLevel.NOTHING, connectionTimeout: 30_000 };
+  return new kafkajs.Kafka({ ...common, brokers: servers.split(","), ...more });
 }
 
-export function kafkaJsClient(connection: Connection): KafkaClient {
-  const kafka = kafkaOf(connection);
-  const withAdmin = async <T>(use: (admin: ReturnType<typeof kafka.admin>) => Promise<T>) => {
-    const admin = kafka.admin();
-    await admin.connect();
-    try {
-      return await use(admin);
-    } finally {
-      await admin.disconnect();
-    }
-  };
+export async function withAdmin<T>(kafka: Kafka, use: (admin: Admin) => Promise<T>): Promise<T> {
+  const admin = kafka.admin();
+  await admin.connect();
+  try {
+    return await use(admin);
+  } finally {
+    await admin.disconnect();
+  }
+}
+
+export function kafkaJsClient({ servers, login }: Connection): KafkaClient {
+  const kafka = kafkaOf(
+    servers,
+    login === null ? {} : {
+      ssl: { ca: [Deno.readTextFileSync(login.ca)] },
+      sasl: { mechanism: "plain", username: login.user, password: login.password },
+    },
+  );
   return {
     codecs: Object.keys(codecs),
     isIdempotent: true,
@@ -56,12 +55,11 @@ export function kafkaJsClient(connection: Connection): KafkaClient {
       return "failed 0";
     },
     async since(topic, timeMs) {
-      const [begins, ends] = await withAdmin((admin) =>
+      const [begins, ends] = await withAdmin(kafka, (admin) =>
         Promise.all([
           admin.fetchTopicOffsetsByTimestamp(topic, timeMs),
           admin.fetchTopicOffsets(topic),
-        ])
-      );
+        ]));
       const endOf = (partition: number) =>
         Number(ends.find((end) => end.partition === partition)!.high);
       const left = begins.reduce(
@@ -85,7 +83,7 @@ export function kafkaJsClient(connection: Connection): KafkaClient {
       return [...new Set(values)].sort();
     },
     administer: (topic) =>
-      withAdmin(async (admin) => {
+      withAdmin(kafka, async (admin) => {
         const seen: string[] = [];
         const look = async () => {
           const resources = [{ type: TOPIC, name: topic, configNames: ["retention.ms"] }];
@@ -107,7 +105,7 @@ export function kafkaJsClient(connection: Connection): KafkaClient {
         return seen.join(", ");
       }),
     removeGroup: (groupId) =>
-      withAdmin(async (admin) => {
+      withAdmin(kafka, async (admin) => {
         const { groups: [{ state }] } = await admin.describeGroups([groupId]);
         const kept = await admin.fetchOffsets({ groupId });
         const offsets = kept.flatMap(({ partitions }) => partitions)

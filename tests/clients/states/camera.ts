@@ -2,7 +2,7 @@
 
 import { join } from "@std/path";
 import type { Browser, Page } from "playwright-core";
-import { complaintsOf } from "../browser.ts";
+import { complaintsOf, OVERHANG } from "../browser.ts";
 
 const SIZES = { wide: { width: 1440, height: 900 }, phone: { width: 390, height: 844 } } as const;
 const THEMES = ["light", "dark"] as const;
@@ -10,7 +10,6 @@ const PATIENCE_MS = 40_000;
 /** The nodes of a cut network take so long to drift apart. */
 const DRIFT_MS = 700;
 const DRAWN = "new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))";
-const OVERHANG = "document.documentElement.scrollWidth - document.documentElement.clientWidth";
 
 export class Camera {
   /** What pages complained of, and those that are wider than their window. */

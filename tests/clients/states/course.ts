@@ -1,13 +1,9 @@
 /** A student and a teacher grade submissions; the simulator and a history fail in the same view. */
 
 import { join } from "@std/path";
-import { checkHistory } from "../../../lib/tools/check/linearizability.ts";
-import { pictureOf } from "../../../lib/tools/check/picture.ts";
-import { controlBuild } from "../../chaos/control.ts";
 import type { Harness } from "../../e2e/harness.ts";
-import { MUTANTS } from "../../mutants/mutants.ts";
-import { type Bar, historyOf } from "../../tools/check/bars.ts";
 import { MISSPELT, solution, VOTES_TWICE } from "../../tools/grade/solution.ts";
+import { failingSeed, staleReadPage } from "../failure_pages.ts";
 import type { Camera } from "./camera.ts";
 
 const SUBMISSIONS = {
@@ -41,14 +37,8 @@ export async function course(harness: Harness, camera: Camera): Promise<void> {
 export async function failures(harness: Harness, camera: Camera): Promise<void> {
   const directory = harness.temporaryDirectory();
   const file = join(directory, "failure.html");
-  const mistake = MUTANTS.find(({ name }) => name === "messages-before-their-sync")!;
-  const words = ["sim", "--system", "kv", "--seed", "1", "--runs", "20", "--html", file];
-  await new Deno.Command(controlBuild(directory, mistake), { args: words }).output();
+  await failingSeed(directory, file);
   await camera.shoot(await camera.open(`file://${file}`), "failure-simulator", ".failure");
-  const writes = Array.from({ length: 60 }, (_, input): Bar => {
-    return { process: "a", f: "write", input, at: [input * 2 + 1, input * 2 + 2] };
-  });
-  const stale: Bar = { process: "b", f: "read", output: 1, at: [100.5, 100.6] };
-  Deno.writeTextFileSync(file, pictureOf(checkHistory(historyOf([...writes, stale]), "register")));
+  Deno.writeTextFileSync(file, staleReadPage());
   await camera.shoot(await camera.open(`file://${file}`), "failure-history", ".failure");
 }

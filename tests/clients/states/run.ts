@@ -6,7 +6,7 @@
 import { join } from "@std/path";
 import { type Harness, withHarness } from "../../e2e/harness.ts";
 import { findChromium } from "../../programs.ts";
-import { withBrowser } from "../browser.ts";
+import { launch } from "../browser.ts";
 import { Camera, writeIndex } from "./camera.ts";
 import { course, failures } from "./course.ts";
 import { lessons } from "./lessons.ts";
@@ -30,14 +30,13 @@ if (path === null) Deno.exit(1);
 Deno.mkdirSync(FOLDER, { recursive: true });
 let faults = 0;
 for (const name of Deno.args.length > 0 ? Deno.args : Object.keys(PARTS)) {
-  await withHarness((harness) =>
-    withBrowser(path, async (browser) => {
-      const camera = new Camera(browser, FOLDER);
-      await PARTS[name](harness, camera).catch((thrown) => camera.giveUp(name, thrown));
-      for (const fault of new Set(camera.faults)) console.error(fault);
-      faults += camera.faults.length;
-    })
-  );
+  await withHarness(async (harness) => {
+    await using browser = await launch(path);
+    const camera = new Camera(browser, FOLDER);
+    await PARTS[name](harness, camera).catch((thrown) => camera.giveUp(name, thrown));
+    for (const fault of new Set(camera.faults)) console.error(fault);
+    faults += camera.faults.length;
+  });
 }
 console.log(`the pictures: ${writeIndex(FOLDER)}`);
 Deno.exit(faults === 0 ? 0 : 1);

@@ -8,10 +8,10 @@
 
 import { join } from "@std/path";
 import { binary } from "../../../e2e/harness.ts";
+import { execute } from "../../../programs.ts";
 import { markdownTable, readReadmeTable, writeReadmeTable } from "../../../readme_table.ts";
 import { reasonFor } from "../suites/reasons.ts";
 import { runSuite, type SuiteName, suites } from "../suites/run.ts";
-import { execute } from "../suites/suite.ts";
 import { compareSpeed } from "./speed.ts";
 
 const ROOT = join(import.meta.dirname!, "../../../..");
@@ -29,16 +29,11 @@ interface Row {
 function tested(title: string, pattern: string, ...files: string[]): Row {
   const run = async () => {
     const paths = files.map((file) => join("tests/clients", file));
-    const words = [
-      Deno.execPath(),
-      "test",
-      "-A",
-      "--no-check",
-      "--filter",
-      `/${pattern}/`,
-      ...paths,
-    ];
-    const { success, printed } = await execute(words, { cwd: ROOT, env: { NO_COLOR: "1" } });
+    const words = [Deno.execPath(), "test", "-A", "--no-check", "--filter", `/${pattern}/`];
+    const { success, printed } = await execute([...words, ...paths], {
+      cwd: ROOT,
+      env: { NO_COLOR: "1" },
+    });
     console.log(printed);
     if (success && / \d+ ignored/.test(printed)) return null;
     const isGood = success && /^ok \| [1-9]/m.test(printed);

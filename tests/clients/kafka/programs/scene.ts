@@ -1,7 +1,7 @@
 /** A test of a program on a cluster of its own; skipped where the program cannot be had. */
 
-import { type Harness, type Running, withHarness } from "../../../e2e/harness.ts";
-import { QueueCluster } from "../../../e2e/queue_cluster.ts";
+import { type Harness, type Running, skippedIf } from "../../../e2e/harness.ts";
+import { asText, QueueCluster } from "../../../e2e/queue_cluster.ts";
 
 export const PATIENCE_MS = 120_000;
 
@@ -14,16 +14,14 @@ interface Scene {
 }
 
 export function test(name: string, needed: unknown, run: (scene: Scene) => Promise<void>): void {
-  const fn = () =>
-    withHarness(async (harness) => {
-      const cluster = await QueueCluster.started(harness, { managers: 1 });
-      await run({
-        harness,
-        cluster,
-        servers: cluster.brokerAddresses,
-        start: (program, ...args) => harness.startCommand(program, ...args),
-        produce: (topic, lines) => cluster.done(["produce", topic], lines.join("\n") + "\n"),
-      });
+  skippedIf(needed === null).test(name, async (harness) => {
+    const cluster = await QueueCluster.started(harness, { managers: 1 });
+    await run({
+      harness,
+      cluster,
+      servers: cluster.brokerAddresses,
+      start: (...words) => harness.startCommand(...words),
+      produce: (topic, lines) => cluster.done(["produce", topic], asText(lines)),
     });
-  Deno.test({ name, ignore: needed === null, fn });
+  });
 }

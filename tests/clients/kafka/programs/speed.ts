@@ -1,6 +1,7 @@
 /** Java's producer against this tree and against the last release, in turns. */
 
-import { withHarness } from "../../../e2e/harness.ts";
+import { inTurn, median, whole } from "../../../bench/figures.ts";
+import { type Harness, withHarness } from "../../../e2e/harness.ts";
 import { QueueCluster } from "../../../e2e/queue_cluster.ts";
 import {
   buildPresent,
@@ -15,25 +16,20 @@ const ROUNDS = 3;
 const MESSAGES = 3_000_000;
 const LONGEST_MS = 300_000;
 
-async function messagesPerSecond(java: readonly string[], program: string): Promise<number> {
-  let rate = 0;
-  await withHarness(async (harness) => {
-    const cluster = await QueueCluster.started(harness, { managers: 1 });
-    await cluster.createTopic("t", 3);
-    await cluster.allOk();
+async function messagesPerSecond(harness: Harness, java: readonly string[]): Promise<number> {
+  const cluster = await QueueCluster.withTopic(harness, 3, { managers: 1 });
+  await cluster.allOk();
+  const producer = harness.startCommand(
     // Unlike the tests, it runs long enough for Java's better compiler.
-    const [command, ...machine] = java.filter((word) => !word.includes("TieredStop"));
-    const producer = harness.startCommand(
-      command,
-      ...[...machine, "org.apache.kafka.tools.ProducerPerformance", "--topic", "t"],
-      ...["--num-records", String(MESSAGES), "--record-size", "100", "--throughput", "-1"],
-      ...["--bootstrap-server", cluster.brokers[0].address],
-    );
-    const all = new RegExp(`^${MESSAGES} records sent, ([\\d.]+) records/sec`);
-    const { text } = await producer.line("stdout", all, { patienceMs: LONGEST_MS });
-    rate = Number(all.exec(text)![1]);
-  }, program);
-  return rate;
+    ...java.filter((word) => !word.includes("TieredStop")),
+    ...["org.apache.kafka.tools.ProducerPerformance", "--topic", "t"],
+    ...["--num-records", String(MESSAGES), "--record-size", "100", "--throughput", "-1"],
+    ...["--bootstrap-server", cluster.brokers[0].address],
+  );
+  const all = new RegExp(`^${MESSAGES} records sent, ([\\d.]+) records/sec`);
+  const { text } = await producer.line("stdout", all, { patienceMs: LONGEST_MS });
+  console.log(`${harness.binary}: ${text}`);
+  return Number(all.exec(text)![1]);
 }
 
 /**
@@ -45,16 +41,9 @@ export async function compareSpeed(): Promise<{ text: string; isGood: boolean } 
   if (java === null || !hasSources(RELEASED)) return null;
   const directory = temporaryDirectory();
   const programs = [await buildPresent(directory, "now"), await buildReleased(directory, RELEASED)];
-  const rates: number[][] = [[], []];
-  for (let round = 0; round < ROUNDS; round += 1) {
-    for (const [at, program] of programs.entries()) {
-      const rate = await messagesPerSecond(java, program);
-      console.log(`${at === 0 ? "now" : "released"}: ${rate} messages a second`);
-      rates[at].push(rate);
-    }
-  }
-  const [now, released] = rates.map((all) => all.sort((one, other) => one - other)[ROUNDS >> 1])
-    .map((median) => (Math.round(median / 1_000) * 1_000).toLocaleString("en"));
+  const measure = (program: string) => withHarness((one) => messagesPerSecond(one, java), program);
+  const rates = await inTurn(ROUNDS, programs, measure);
+  const [now, released] = rates.map((all) => whole(Math.round(median(all) / 1_000) * 1_000));
   const isGood = Math.max(...rates[0]) >= Math.min(...rates[1]);
   return { text: `${now} a second; the last release ${released}`, isGood };
 }

@@ -4,7 +4,8 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { eventually, type Harness } from "../../../e2e/harness.ts";
 import { QueueCluster } from "../../../e2e/queue_cluster.ts";
-import { execute, PLACE, required, type Suite, type Verdict } from "./suite.ts";
+import { execute, outputOf } from "../../../programs.ts";
+import { PLACE, type Suite, type Verdict } from "./suite.ts";
 
 const LONGEST_MS = 240_000;
 
@@ -34,13 +35,10 @@ function goSuite({ module, version, folder, files, atOnce, serve }: GoTests): Su
     needs: { go: ["version"] },
     async build() {
       if (existsSync(program)) return;
-      const found = await required(
-        ["go", "mod", "download", "-json", `${module}@v${version}`],
-        PLACE,
-      );
-      const source = /"Dir": "(.*)"/.exec(found)![1];
-      await required(["cp", "-rT", "--no-preserve=mode", source, root], PLACE);
-      await required(["go", "test", "-c", "-mod=mod", "-vet=off", "-o", program, "."], cwd);
+      const download = ["go", "mod", "download", "-json", `${module}@v${version}`];
+      const source = JSON.parse(await outputOf(download, { cwd: PLACE })).Dir;
+      await outputOf(["cp", "-rT", "--no-preserve=mode", source, root]);
+      await outputOf(["go", "test", "-c", "-mod=mod", "-vet=off", "-o", program, "."], { cwd });
     },
     atOnce,
     async prepare(harness, only) {
@@ -68,9 +66,8 @@ export const franzGo = goSuite({
   atOnce: 4,
   async serve(harness) {
     const cluster = await QueueCluster.started(harness, { managers: 1 });
-    const seeds = cluster.brokerAddresses;
     // Its default is 500,000 for each of many chains.
-    return { KGO_SEEDS: seeds, KGO_TEST_RECORDS: "10000" };
+    return { KGO_SEEDS: cluster.brokerAddresses, KGO_TEST_RECORDS: "10000" };
   },
 });
 
@@ -85,10 +82,8 @@ export const kafkaGo = goSuite({
     const address = "localhost:9092";
     const data = harness.temporaryDirectory();
     harness.start("server", "--listen", "127.0.0.1:9092", "--advertise", address, "--data", data);
-    await eventually("the server", async () => {
-      const { code } = await harness.run(["topic", "create", "first", "--bootstrap", address]);
-      return code === 0;
-    });
+    const create = ["topic", "create", "first", "--bootstrap", address];
+    await eventually("the server", () => harness.done(create));
     // As its makers' own runs against Kafka 2.8 and later.
     return { KAFKA_VERSION: "4.4.0", KAFKA_SKIP_NETTEST: "1" };
   },

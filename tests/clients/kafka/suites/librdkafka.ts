@@ -3,8 +3,9 @@
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { QueueCluster } from "../../../e2e/queue_cluster.ts";
+import { execute, outputOf } from "../../../programs.ts";
 import { findJavaPrograms } from "../java.ts";
-import { execute, PLACE, required, type Suite, type Verdict } from "./suite.ts";
+import { PLACE, type Suite, type Verdict } from "./suite.ts";
 
 const PACKAGE = "@confluentinc/kafka-javascript@1.11.1";
 const VERSION = "2.16.0";
@@ -19,12 +20,12 @@ async function build(): Promise<void> {
   if (await findJavaPrograms() === null) throw new Error("Cannot fetch Kafka's tools: see above");
   if (existsSync(join(TESTS, "test-runner"))) return;
   Deno.mkdirSync(ROOT, { recursive: true });
-  const archive = (await required(["npm", "pack", "--silent", PACKAGE], ROOT)).trim();
-  await required(["tar", "xzf", archive], ROOT);
+  const archive = (await outputOf(["npm", "pack", "--silent", PACKAGE], { cwd: ROOT })).trim();
+  await outputOf(["tar", "xzf", archive], { cwd: ROOT });
   const without = ["optimization", "curl", "gssapi", "debug-symbols"];
-  await required(["./configure", ...without.map((part) => `--disable-${part}`)], SOURCES);
-  await required(["make", "libs"], SOURCES);
-  await required(["make", "build"], TESTS);
+  await outputOf(["./configure", ...without.map((part) => `--disable-${part}`)], { cwd: SOURCES });
+  await outputOf(["make", "libs"], { cwd: SOURCES });
+  await outputOf(["make", "build"], { cwd: TESTS });
 }
 
 /** Those with a broker, the last first: they take longest. */

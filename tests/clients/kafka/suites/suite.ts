@@ -28,28 +28,3 @@ export interface Suite {
    */
   prepare(harness: Harness, only: RegExp): Promise<Run[]>;
 }
-
-export interface Execution {
-  readonly cwd: string;
-  readonly env?: Readonly<Record<string, string>>;
-  readonly longestMs?: number;
-}
-
-/** Runs a program to its end, or until its time is over. */
-export async function execute(
-  [command, ...args]: readonly string[],
-  { cwd, env = {}, longestMs = 1_200_000 }: Execution,
-): Promise<{ readonly success: boolean; readonly printed: string }> {
-  const signal = AbortSignal.timeout(longestMs);
-  const options = { args, cwd, env, signal, stdin: "null" } as const;
-  const { success, stdout, stderr } = await new Deno.Command(command, options).output();
-  const decoder = new TextDecoder();
-  return { success, printed: decoder.decode(stdout) + decoder.decode(stderr) };
-}
-
-/** What a program prints that has to succeed. */
-export async function required(words: readonly string[], cwd: string): Promise<string> {
-  const { success, printed } = await execute(words, { cwd });
-  if (success) return printed;
-  throw new Error(`Cannot run ${words.join(" ")}: ${printed.slice(-2_000)}`);
-}
