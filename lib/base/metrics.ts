@@ -65,8 +65,9 @@ export function single(
   name: string,
   help: string,
   value: number,
+  labels: readonly string[] = [],
 ): MetricFamily {
-  return { name, type, help, samples: [{ suffix: "", labels: [], value }] };
+  return { name, type, help, samples: [{ suffix: "", labels, value }] };
 }
 
 /** The samples of a histogram: cumulative buckets, sum and count. */

@@ -214,8 +214,5 @@ export class Cores {
 /** Port 0 picks one for each. */
 function addressOf(first: string, number: number): string {
   const { hostname, port } = parseAddress(first);
-  return formatAddress({
-    hostname,
-    port: port === 0 ? 0 : port + (number - 1) * PORTS_APART,
-  });
+  return formatAddress({ hostname, port: port === 0 ? 0 : port + (number - 1) * PORTS_APART });
 }

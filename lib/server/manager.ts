@@ -1,21 +1,19 @@
 /** A manager with all that its port serves. */
 
-import type { MetricFamily } from "../base/metrics.ts";
-import { pack } from "../base/msgpack.ts";
+import { type MetricFamily, single } from "../base/metrics.ts";
 import { processFamilies } from "../consensus/multiraft/process_metrics.ts";
 import { Node, type NodeOptions } from "../consensus/node/node.ts";
 import { serveRaftView } from "../consensus/node/raft_view.ts";
 import { type Access, CLUSTER } from "../queue/access/access.ts";
 import { Client } from "../queue/client/client.ts";
-import type { LivenessSettings } from "../queue/manager/liveness.ts";
-import { Manager } from "../queue/manager/manager.ts";
-import { ManagerMetrics } from "../queue/manager/manager_metrics.ts";
+import { Manager, type ManagerOptions } from "../queue/manager/manager.ts";
+import { managerFamilies } from "../queue/manager/manager_metrics.ts";
 import { noteMoment } from "../queue/metadata/history.ts";
-import type { UpkeepSettings } from "../queue/manager/upkeep_service.ts";
 import { MetadataMachine } from "../queue/metadata/machine.ts";
 import { serve } from "../queue/protocol/calls.ts";
 import { metricsMethod } from "../queue/protocol/mod.ts";
 import { Recorder } from "../tools/dashboard/recorder.ts";
+import { BARRIER } from "../queue/manager/leadership.ts";
 import { describeEntry, MANAGERS_GROUP } from "./stored_commands.ts";
 
 const SIZES = {
@@ -25,15 +23,9 @@ const SIZES = {
   spareBytes: 2 ** 20,
 };
 
-/** Any question serves as a read barrier; this one has a short answer. */
-const BARRIER = pack("cluster");
-
-export interface ManagerSettings {
-  readonly liveness: LivenessSettings;
-  readonly upkeep: UpkeepSettings;
-  /** See `ManagerOptions`. */
-  readonly maxPartitions: number;
-  readonly groupRetentionMs: number;
+export interface ManagerSettings
+  extends
+    Required<Pick<ManagerOptions, "liveness" | "upkeep" | "maxPartitions" | "groupRetentionMs">> {
   /** Whether it keeps what happens to the cluster while it leads. */
   readonly keepsHistory?: boolean;
   /** For people who start it again: its data, and the address of its pages or "". */
@@ -73,18 +65,8 @@ export function startManager(
   const { clock, random, logger } = options;
   // Brokers have the homes of groups.
   const homes = Client.unconnected({ bootstrap: [address], caller, clock, random });
-  const metrics = new ManagerMetrics(clock);
-  const manager = new Manager({
-    ...settings,
-    node: metrics.timed(node),
-    machine,
-    rpc,
-    clock,
-    logger,
-    access,
-    levels: node.levels,
-    homes,
-  });
+  const parts = { node, machine, rpc, clock, logger, access, levels: node.levels, homes };
+  const manager = new Manager({ ...settings, ...parts });
   const { leadership } = manager;
   const mayKeep = () => (node.replica?.level ?? 0) >= (noteMoment.since ?? 0);
   const recorder = settings.keepsHistory !== true ? null : new Recorder({
@@ -96,14 +78,10 @@ export function startManager(
     keep: (term, seen) => leadership.run(noteMoment, { term, seen }),
   });
   serve(rpc, metricsMethod, () => {
-    const own = metrics.families(machine.state, manager.leadership.won);
+    const own = managerFamilies(machine.state, leadership);
     return { families: [...own, ...placeFamilies(settings), ...processFamilies(node.process)] };
   });
-  serveRaftView(
-    node.process,
-    describeEntry,
-    (principal) => access.mayReadLog(principal, CLUSTER),
-  );
+  serveRaftView(node.process, describeEntry, (principal) => access.mayReadLog(principal, CLUSTER));
   return {
     node,
     manager,
@@ -124,6 +102,5 @@ function placeFamilies({ place }: ManagerSettings): MetricFamily[] {
   if (place === undefined) return [];
   const labels = ["directory", place.directory, "http", place.http];
   const help = "Always 1; where the manager has its data and its pages are labels.";
-  const samples = [{ suffix: "", labels, value: 1 }];
-  return [{ name: "trilog_manager_info", type: "gauge", help, samples }];
+  return [single("gauge", "trilog_manager_info", help, 1, labels)];
 }

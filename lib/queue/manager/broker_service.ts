@@ -182,18 +182,13 @@ export class BrokerService {
     const { state } = this.options.machine;
     if (state.brokerOf(replicaId) !== undefined) return;
     if (state.removed.has(replicaId)) {
-      throw new TrilogError(
-        "superseded",
-        `Cannot take heartbeat: identity ${replicaId} was removed from the cluster`,
-      );
+      const reason = `identity ${replicaId} was removed from the cluster`;
+      throw new TrilogError("superseded", `Cannot take heartbeat: ${reason}`);
     }
     const successor = state.sortedBrokers().find((broker) => broker.superseded.includes(replicaId));
     if (successor !== undefined) {
-      throw new TrilogError(
-        "superseded",
-        `Cannot take heartbeat of ${successor.id}: its identity was replaced by ` +
-          successor.replicaId,
-      );
+      const reason = `its identity was replaced by ${successor.replicaId}`;
+      throw new TrilogError("superseded", `Cannot take heartbeat of ${successor.id}: ${reason}`);
     }
     throw new TrilogError("no_such_broker", "Cannot take heartbeat: the broker is not registered");
   }

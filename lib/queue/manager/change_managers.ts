@@ -3,17 +3,14 @@
 import { preceded, token } from "../../base/codec.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { Call } from "../../consensus/net/rpc.ts";
 import {
   type MemberChange,
   memberChangeCodec,
   memberStateCodec,
 } from "../../consensus/node/protocol.ts";
-import type { MetadataMachine } from "../metadata/machine.ts";
-import { type Handlers, serve } from "../protocol/calls.ts";
+import { serve } from "../protocol/calls.ts";
 import { method } from "../protocol/method.ts";
-import type { Gate } from "./gate.ts";
-import type { Leadership } from "./leadership.ts";
+import type { GatedContext } from "./gate.ts";
 
 /**
  * Answers what the member is by then; repeated, with the same request id, until it is what was asked
@@ -28,12 +25,7 @@ export const changeManagersMethod = method(
 /** Brokers ask for the managers once a second: the old one stays until they have the new list. */
 export const LEARN_MS = 2_500;
 
-export function serveManagerChanges(
-  rpc: Handlers<Call>,
-  machine: Pick<MetadataMachine, "state">,
-  leadership: Pick<Leadership, "note" | "node" | "rightsKnown">,
-  gate: Pick<Gate, "cluster">,
-): void {
+export function serveManagerChanges({ rpc, machine, leadership, gate }: GatedContext): void {
   serve(rpc, changeManagersMethod, async ({ requestId, deadlineMs, ...change }, call) => {
     await leadership.rightsKnown(call);
     gate.cluster(change, call);

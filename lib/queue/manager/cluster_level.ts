@@ -3,29 +3,21 @@
  * partitions follow it.
  */
 
-import type { Call } from "../../consensus/net/rpc.ts";
 import {
   LEVEL_METHOD,
   levelRequestCodec,
   type LevelService,
   levelStateCodec,
 } from "../../consensus/node/level_service.ts";
-import type { MetadataMachine } from "../metadata/machine.ts";
-import { type Handlers, serve } from "../protocol/calls.ts";
+import { serve } from "../protocol/calls.ts";
 import { method } from "../protocol/method.ts";
-import type { Gate } from "./gate.ts";
-import type { Leadership } from "./leadership.ts";
+import type { GatedContext } from "./gate.ts";
 
 /** The level, and who is missing for the next one; it may be raised at once. */
 export const levelMethod = method(LEVEL_METHOD, levelRequestCodec, levelStateCodec);
 
-export function serveLevel(
-  rpc: Handlers<Call>,
-  machine: Pick<MetadataMachine, "state">,
-  leadership: Pick<Leadership, "rightsKnown">,
-  gate: Pick<Gate, "cluster">,
-  levels: LevelService,
-): void {
+export function serveLevel(context: GatedContext, levels: LevelService): void {
+  const { rpc, machine, leadership, gate } = context;
   levels.others = () =>
     machine.state.sortedBrokers().map(({ id, replicaId }) => ({ name: id, replicaId }));
   serve(rpc, levelMethod, async (request, call) => {

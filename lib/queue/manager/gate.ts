@@ -11,12 +11,19 @@ import { refuseTooManyPartitions } from "../metadata/topics.ts";
 import { HOMES_TOPIC } from "../protocol/work.ts";
 import { noteActs, shortAct } from "../metadata/users.ts";
 import type { AuditEntry, Right } from "../protocol/users.ts";
+import type { Handlers } from "../protocol/calls.ts";
 import type { Check, ServiceContext } from "./leadership.ts";
 
 export interface GateOptions extends ServiceContext {
   readonly access: Access;
   /** Partitions that clients may make, of all topics together. */
   readonly maxPartitions: number;
+}
+
+/** What the services that answer clients work with. */
+export interface GatedContext extends ServiceContext {
+  readonly rpc: Handlers<Call>;
+  readonly gate: Gate;
 }
 
 const NOTE_EVERY_MS = 1_000;

@@ -3,13 +3,13 @@
  * whether this manager leads. Memory that belongs to one leadership ends with it.
  */
 
-import type { Packable } from "../../base/msgpack.ts";
 import type { Clock } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
-import { pack } from "../../base/msgpack.ts";
+import { Histogram } from "../../base/metrics.ts";
+import { pack, type Packable } from "../../base/msgpack.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { MemberService } from "../../consensus/node/member_service.ts";
 import type { NodeStatus } from "../../consensus/node/protocol.ts";
@@ -22,7 +22,6 @@ import { noteActs } from "../metadata/users.ts";
 import type { CommandMethod, Consistency } from "../protocol/mod.ts";
 import type { Identified } from "../protocol/method.ts";
 import { type Handlers, serve } from "../protocol/calls.ts";
-import { RequestShares } from "./request_shares.ts";
 
 /** What the manager needs of its node; `lib/consensus/node/node.ts` has it. */
 export interface ManagerNode {
@@ -62,18 +61,22 @@ export interface ServiceContext {
 export type Check<Request> = (request: Request, call: Call) => void | Promise<void>;
 
 /** Any question serves as a read barrier; this one has a short answer. */
-const BARRIER = pack("cluster");
+export const BARRIER = pack("cluster");
 /** Time left for an answer's way back. */
-const MARGIN_MS = 200;
+export const MARGIN_MS = 200;
+/** Requests of one user in the shortest time for which one is remembered. */
+export const MOST_OF_USER = limits.requestAnswers / 16;
 
 export class Leadership {
   private leadingTerm: number | null = null;
   private readonly listeners: (() => void)[] = [];
-  private readonly shares = new RequestShares();
+  /** Requests by user since a stamp. */
+  private shares = { sinceMs: -Infinity, counts: new Map<string, number>() };
+  readonly commitTimes = new Histogram();
   /** How often this manager came to lead since it started. */
   won = 0;
 
-  constructor(readonly node: ManagerNode) {}
+  constructor(readonly node: ManagerNode, private readonly clock: Clock) {}
 
   /** Calls `listener` when a leadership of this manager begins or ends. */
   onChange(listener: () => void): void {
@@ -121,16 +124,38 @@ export class Leadership {
     requestId = "",
     call?: Call,
   ): Promise<Answer> {
-    if (requestId !== "" && call?.principal.kind === "user") {
-      this.shares.take(call.principal.name, this.stampMs());
-    }
+    if (requestId !== "" && call?.principal.kind === "user") this.takeShare(call.principal.name);
     const level = this.node.replica?.level ?? HIGHEST_LEVEL;
     if (level < HIGHEST_LEVEL) refuseLater(command, fields, level);
     const isAct = call !== undefined && call.principal.kind !== "peer" &&
       command.audit !== undefined;
     const actor = isAct ? { who: nameOf(call.principal), from: call.from } : null;
     const bytes = encodeCommand(command, fields, requestId, actor);
-    return decodeAnswer(command, await this.node.service.command(bytes, timeFor(call)));
+    return decodeAnswer(command, await this.replicate(bytes, timeFor(call)));
+  }
+
+  private async replicate(command: Uint8Array, deadlineMs: number): Promise<Packable> {
+    const startMs = this.clock.monotonicMs();
+    const answer = await this.node.service.command(command, deadlineMs);
+    this.commitTimes.observeMs(this.clock.monotonicMs() - startMs);
+    return answer;
+  }
+
+  /**
+   * Bounds how many requests one user may have the managers remember (`metadata/requests.ts`): where
+   * their memory is full every other request is refused. Each manager counts for itself.
+   */
+  private takeShare(user: string): void {
+    const nowMs = this.stampMs();
+    if (nowMs - this.shares.sinceMs >= limits.requestLeastMemoryMs) {
+      this.shares = { sinceMs: nowMs, counts: new Map() };
+    }
+    const count = this.shares.counts.get(user) ?? 0;
+    if (count >= MOST_OF_USER) {
+      const state = `user ${user} has made ${MOST_OF_USER} within a minute`;
+      throw new TrilogError("overloaded", `Cannot take request: ${state}`);
+    }
+    this.shares.counts.set(user, count + 1);
   }
 
   /** Enters an act that is no command of the managers into the audit log, once for each `id`. */

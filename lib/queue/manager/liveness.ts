@@ -39,17 +39,15 @@ export interface Declarations {
 const TURN_MS = 5_000;
 
 export class Liveness {
-  readonly settings: LivenessSettings;
   /** When each broker was last heard, in this leadership. */
   private readonly heardMs = new Map<string, number>();
   /** When a broker that was not heard yet began to be waited for. */
   private readonly awaitedMs = new Map<string, number>();
   private judgedMs: number | null = null;
 
-  constructor(settings: LivenessSettings) {
+  constructor(readonly settings: LivenessSettings) {
     assert(settings.intervalMs > 0, "the heartbeat interval is positive");
     assert(settings.timeToDeadMs > settings.intervalMs, "time to dead exceeds the interval");
-    this.settings = settings;
   }
 
   /** Forgets everything: this manager begins to lead, or stops. */

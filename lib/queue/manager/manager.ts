@@ -32,12 +32,12 @@ import { configureTopic, createConfiguredTopic, deletedTopics } from "../metadat
 import { alterTopic, createTopic, deleteTopic } from "../metadata/topics.ts";
 import { brokerStatuses, brokersView, partitionStatuses, topicsView } from "../metadata/views.ts";
 import * as protocol from "../protocol/mod.ts";
-import { type Reach, serve } from "../protocol/calls.ts";
+import { serve } from "../protocol/calls.ts";
 import { Access, CLUSTER } from "../access/access.ts";
 import type { HomesAccess } from "../client/homes.ts";
 import { BrokerService } from "./broker_service.ts";
 import { serveManagerChanges } from "./change_managers.ts";
-import { Gate } from "./gate.ts";
+import { Gate, type GatedContext } from "./gate.ts";
 import { serveLevel } from "./cluster_level.ts";
 import { type Check, Leadership, type ManagerNode, serveCommand } from "./leadership.ts";
 import { Liveness, type LivenessSettings } from "./liveness.ts";
@@ -84,7 +84,6 @@ export class Manager {
   private readonly kafkaGroups: KafkaGroupCoordinator;
   private readonly upkeep: UpkeepService;
   private readonly users: UserService;
-  private readonly gate: Gate;
   private readonly registrationUses: RegistrationUses;
   private readonly looks: Timer;
   private readonly naming: Timer;
@@ -94,22 +93,19 @@ export class Manager {
     const { machine, clock, logger, rpc } = options;
     const costly = this.costly = new CostlyAnswers(clock);
     this.liveness = new Liveness(options.liveness);
-    this.leadership = new Leadership(options.node);
+    this.leadership = new Leadership(options.node, clock);
     this.leadership.onChange(() => this.liveness.reset());
     const context = { machine, clock, logger, leadership: this.leadership };
     const access = options.access ?? new Access(true);
-    const gate = this.gate = new Gate({
-      ...context,
-      access,
-      maxPartitions: options.maxPartitions ?? limits.usualPartitions,
-    });
-    this.users = new UserService({ ...context, rpc, access, gate });
+    const { maxPartitions = limits.usualPartitions, groupRetentionMs = 0 } = options;
+    const gate = new Gate({ ...context, access, maxPartitions });
+    const gated = { ...context, rpc, gate };
+    this.users = new UserService({ ...gated, access });
     this.brokers = new BrokerService({ ...context, liveness: this.liveness });
-    const groupRetentionMs = options.groupRetentionMs ?? 0;
     // Members that begin to consume do not wait for all that look at the cluster.
     const costlyGroups = new CostlyAnswers(clock);
-    const moved = { ...context, rpc, gate, groupRetentionMs, homes: options.homes ?? null };
-    const { context: ofGroups } = new MovedGroups(moved);
+    const moved = new MovedGroups({ ...gated, groupRetentionMs, homes: options.homes ?? null });
+    const ofGroups = moved.newContext();
     this.kafkaGroups = new KafkaGroupCoordinator({ ...ofGroups, costly: costlyGroups });
     this.groups = new GroupCoordinator({
       ...ofGroups,
@@ -124,7 +120,7 @@ export class Manager {
       sizeOf: (groupId) => this.brokers.heartbeats.led(groupId)?.sizeBytes ?? 0,
     });
     this.registrationUses = new RegistrationUses(context);
-    this.serveAll();
+    this.serveAll(gated);
     this.looks = every(clock, this.liveness.judgeIntervalMs, () => {
       const { term } = this.leadership;
       if (term !== null) this.lookAfterCluster(term);
@@ -221,14 +217,6 @@ export class Manager {
     };
   }
 
-  private serve<Request, Answer>(
-    method: protocol.Method<Request, Answer>,
-    run: (request: Request, call: Call) => Answer | Promise<Answer>,
-    reach?: Reach,
-  ): void {
-    serve(this.options.rpc, method, run, reach);
-  }
-
   private serveCommand<Fields, Answer>(
     method: protocol.CommandMethod<Fields, Answer>,
     command: Command<Fields, Answer>,
@@ -237,14 +225,14 @@ export class Manager {
     serveCommand(this.options.rpc, this.leadership, method, command, check);
   }
 
-  private serveAll(): void {
-    const { rpc, machine, levels } = this.options;
-    const { leadership, brokers, gate } = this;
-    this.serve(protocol.metadataMethod, (request, call) => this.metadata(request, call));
-    this.serve(protocol.metadataUpdateMethod, (request, call) => this.update(request, call));
-    this.serve(protocol.clusterStatusMethod, (asked, call) => this.status(asked.consistency, call));
-    this.serveTopics();
-    this.serve(protocol.historyMethod, ({ afterMs }) => {
+  private serveAll(context: GatedContext): void {
+    const { rpc, machine, leadership, gate } = context;
+    const { brokers, options: { levels } } = this;
+    serve(rpc, protocol.metadataMethod, (request, call) => this.metadata(request, call));
+    serve(rpc, protocol.metadataUpdateMethod, (request, call) => this.update(request, call));
+    serve(rpc, protocol.clusterStatusMethod, (ask, call) => this.status(ask.consistency, call));
+    this.serveTopics(context);
+    serve(rpc, protocol.historyMethod, ({ afterMs }) => {
       const { list } = machine.state.history;
       const first = list.findIndex(({ timeMs }) => timeMs > afterMs);
       return { moments: first < 0 ? [] : list.slice(first) };
@@ -252,18 +240,16 @@ export class Manager {
     this.serveCommand(protocol.movePartitionMethod, place, gate.cluster);
     this.serveCommand(protocol.drainBrokerMethod, drain, gate.cluster);
     this.serveCommand(protocol.removeBrokerMethod, removeBroker, gate.cluster);
-    this.serve(protocol.recoverPartitionMethod, async (request, call) => {
+    serve(rpc, protocol.recoverPartitionMethod, async (request, call) => {
       await leadership.rightsKnown(call);
       gate.cluster(request, call);
       const { requestId, ...fields } = aboveAllSeen(machine.state, request);
       return await leadership.run(recover, fields, requestId, call);
     });
-    this.serve(
-      protocol.nodeNumbersMethod,
-      (_, call) => leadership.run(numberNodes, {}, "", call),
-      "peers",
-    );
-    this.serve(protocol.rebalanceMethod, async (_, call) => {
+    serve(rpc, protocol.nodeNumbersMethod, (_, call) => {
+      return leadership.run(numberNodes, {}, "", call);
+    }, "peers");
+    serve(rpc, protocol.rebalanceMethod, async (_, call) => {
       leadership.require("rebalance");
       await leadership.barrier(call);
       gate.cluster(null, call);
@@ -271,16 +257,14 @@ export class Manager {
       return this.upkeep.rebalance(leadership.term!);
     });
     serveRegistrations(rpc, machine, leadership, gate, this.registrationUses);
-    serveManagerChanges(rpc, machine, leadership, gate);
-    if (levels !== undefined) serveLevel(rpc, machine, leadership, gate, levels);
-    serveDelegated(rpc);
-    this.serve(protocol.registerBrokerMethod, (request) => brokers.register(request), "peers");
-    this.serve(protocol.heartbeatBrokerMethod, brokers.heartbeat.bind(brokers), "peers");
+    serveManagerChanges(context);
+    if (levels !== undefined) serveLevel(context, levels);
+    serveDelegated(this.options.rpc);
+    serve(rpc, protocol.registerBrokerMethod, (request) => brokers.register(request), "peers");
+    serve(rpc, protocol.heartbeatBrokerMethod, brokers.heartbeat.bind(brokers), "peers");
   }
 
-  private serveTopics(): void {
-    const { machine } = this.options;
-    const { leadership, gate } = this;
+  private serveTopics({ rpc, machine, leadership, gate }: GatedContext): void {
     const ownTopic: Check<Named> = ({ name }, call) => {
       gate.require(call, "admin", name);
       if (name === protocol.HOMES_TOPIC) throw isInternal();
@@ -299,7 +283,7 @@ export class Manager {
     });
     this.serveCommand(protocol.configureTopicMethod, configureTopic, ownTopic);
     this.serveCommand(protocol.deleteTopicMethod, deleteTopic, ownTopic);
-    this.serve(protocol.topicOptionsMethod, async ({ consistency }, call) => {
+    serve(rpc, protocol.topicOptionsMethod, async ({ consistency }, call) => {
       await leadership.barrier(call, consistency);
       const { state } = machine;
       const topics = [...state.topicOptions.keys()].sort();
@@ -308,7 +292,7 @@ export class Manager {
         deleted: deletedTopics(state, leadership.stampMs()),
       };
     });
-    this.serve(protocol.openHomesMethod, async ({ topics }, call) => {
+    serve(rpc, protocol.openHomesMethod, async ({ topics }, call) => {
       await leadership.rightsKnown(call);
       for (const topic of topics.length > 0 ? topics : [CLUSTER]) {
         gate.require(call, "consume", topic);

@@ -30,13 +30,11 @@ import {
   reserveGenerationMethod,
   takenGroupsMethod,
 } from "../protocol/mod.ts";
-import { type Handlers, serve } from "../protocol/calls.ts";
-import type { Gate } from "./gate.ts";
-import type { ServiceContext } from "./leadership.ts";
+import { serve } from "../protocol/calls.ts";
+import type { GatedContext } from "./gate.ts";
+import { MARGIN_MS } from "./leadership.ts";
 
-export interface MovedGroupsOptions extends ServiceContext {
-  readonly rpc: Handlers<Call>;
-  readonly gate: Pick<Gate, "refused">;
+export interface MovedGroupsOptions extends GatedContext {
   /** The way to the homes. */
   readonly homes: HomesAccess | null;
   readonly groupRetentionMs: number;
@@ -46,8 +44,6 @@ export interface MovedGroupsOptions extends ServiceContext {
 const PORTION_BYTES = 256 * 1024;
 /** Groups that are forgotten in one command. */
 const FORGOTTEN_AT_ONCE = 1_000;
-/** Time left for an answer's way back. */
-const MARGIN_MS = 200;
 
 /** Commands that are noted in the audit log, by the names of their methods. */
 const audited: ReadonlyMap<string, AnyCommand> = new Map<string, AnyCommand>([
@@ -57,7 +53,6 @@ const audited: ReadonlyMap<string, AnyCommand> = new Map<string, AnyCommand>([
 
 export class MovedGroups {
   constructor(private readonly options: MovedGroupsOptions) {
-    this.leadership = this.newLeadership();
     const { rpc, groupRetentionMs: retentionMs } = options;
     serve(rpc, keptGroupsMethod, ({ home, after }) => this.kept(home, after), "peers");
     serve(rpc, takenGroupsMethod, async ({ home }) => {
@@ -67,13 +62,13 @@ export class MovedGroups {
   }
 
   /** What the coordinators of groups work with here. */
-  get context(): GroupContext {
+  newContext(): GroupContext {
     const { machine, clock, logger } = this.options;
     return {
       machine,
       clock,
       logger,
-      leadership: this.leadership,
+      leadership: this.newLeadership(),
       serve: this.serve,
       canBeHeard: () => true,
       learn: () => Promise.resolve(),
@@ -91,8 +86,6 @@ export class MovedGroups {
   }
 
   /** That of this manager, which has no duties for groups once they have moved. */
-  private readonly leadership: GroupLeadership;
-
   private newLeadership(): GroupLeadership {
     const { leadership } = this.options;
     const termOf = () => this.areMoved ? null : leadership.term;

@@ -81,15 +81,10 @@ export class UpkeepService {
 
   private countCopies(moves: readonly Rearrangement[]): void {
     const { machine: { state }, sizeOf } = this.options;
-    const isCopy = ({ groupId, replicas }: Rearrangement) => {
-      const { topic, partition } = state.partitionOf(groupId)!;
-      return replicas.length > topic.partitions[partition].replicas.length;
-    };
-    const copied = moves.filter(isCopy).map(({ groupId }) => copyBytes(groupId, { sizeOf }));
-    this.room = {
-      ...this.room,
-      bytes: copied.reduce((left, bytes) => left - bytes, this.room.bytes),
-    };
+    for (const { groupId, replicas } of moves) {
+      const isCopy = replicas.length > state.recordOf(groupId)!.replicas.length;
+      if (isCopy) this.room.bytes -= copyBytes(groupId, { sizeOf });
+    }
   }
 
   private plan(atOnce: number) {

@@ -28,15 +28,13 @@ import {
   userDirectoryMethod,
   whoamiMethod,
 } from "../protocol/users.ts";
-import { type Handlers, serve } from "../protocol/calls.ts";
-import type { Gate } from "./gate.ts";
-import { type ManagerNode, serveCommand, type ServiceContext } from "./leadership.ts";
+import { serve } from "../protocol/calls.ts";
+import type { GatedContext } from "./gate.ts";
+import { type ManagerNode, serveCommand } from "./leadership.ts";
 
-export interface UserServiceOptions extends ServiceContext {
-  readonly rpc: Handlers<Call>;
+export interface UserServiceOptions extends GatedContext {
   /** Not ready where the port admits clients by it: it becomes so when the users are known. */
   readonly access: Access;
-  readonly gate: Gate;
 }
 
 /** Pause between two attempts to hear whether the cluster has users. */

@@ -143,13 +143,11 @@ function evenOut(
 
 /** Shares of the same subscribers as one. */
 function merged(shares: readonly Share[]): Share[] {
-  const bySubscribers = new Map<string, Share>();
-  for (const { partitions, subscribers } of shares) {
-    const key = subscribers.join();
-    const before = bySubscribers.get(key)?.partitions ?? [];
-    bySubscribers.set(key, { partitions: [...before, ...partitions], subscribers });
-  }
-  return [...bySubscribers.values()];
+  const alike = Map.groupBy(shares, ({ subscribers }) => subscribers.join());
+  return [...alike.values()].map((same) => ({
+    partitions: same.flatMap(({ partitions }) => partitions),
+    subscribers: same[0].subscribers,
+  }));
 }
 
 /**

@@ -8,11 +8,12 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { serverFields } from "../protocol/method.ts";
 import { nodeNumbers } from "../protocol/mod.ts";
 import { change, command, decidedChange } from "./command.ts";
-import { type Broker, type MetadataState, type Partition, sortedValues } from "./state.ts";
+import { withoutReplica } from "./reports.ts";
+import { type Broker, type MetadataState, sortedValues } from "./state.ts";
 
 /** The cluster's name; throws `unavailable` before it has one. */
 export function foundedCluster(
@@ -94,53 +95,38 @@ function admitBroker(state: MetadataState, fields: RegisterFields, timeMs: numbe
   if (replaced) replaceIdentity(state, known, fields.replicaId);
 }
 
-function refuseForeignIdentity(state: MetadataState, fields: RegisterFields): void {
-  if (state.removed.has(fields.replicaId)) {
-    throw new TrilogError(
-      "superseded",
-      `Cannot register broker ${fields.id}: identity ${fields.replicaId} was removed from the ` +
-        "cluster. With an empty data directory it returns as a new one",
-    );
+function refuseForeignIdentity(state: MetadataState, { id, replicaId }: RegisterFields): void {
+  const refusal = (code: ErrorCode, reason: string) =>
+    new TrilogError(code, `Cannot register broker ${id}: ${reason}`);
+  if (state.removed.has(replicaId)) {
+    const advice = "With an empty data directory it returns as a new one";
+    throw refusal("superseded", `identity ${replicaId} was removed from the cluster. ${advice}`);
   }
   for (const broker of state.sortedBrokers()) {
-    if (broker.superseded.includes(fields.replicaId)) {
-      throw new TrilogError(
-        "superseded",
-        `Cannot register broker ${fields.id}: identity ${fields.replicaId} was replaced by ` +
-          broker.replicaId,
-      );
+    if (broker.superseded.includes(replicaId)) {
+      throw refusal("superseded", `identity ${replicaId} was replaced by ${broker.replicaId}`);
     }
-    if (broker.replicaId === fields.replicaId && broker.id !== fields.id) {
-      throw new TrilogError(
-        "invalid_argument",
-        `Cannot register broker ${fields.id}: its data directory belongs to broker ${broker.id}`,
-      );
+    if (broker.replicaId === replicaId && broker.id !== id) {
+      throw refusal("invalid_argument", `its data directory belongs to broker ${broker.id}`);
     }
   }
 }
 
 function replaceIdentity(state: MetadataState, old: Broker, successor: string): void {
   const replace = (id: string) => id === old.replicaId ? successor : id;
-  for (const topic of state.sortedTopics()) {
-    topic.partitions.forEach((partition, number) => {
-      if (!partition.placed.includes(old.replicaId)) return;
-      const wanted = partition.replicas.includes(old.replicaId);
-      const placed = partition.placed.filter((id) => id !== old.replicaId);
-      const changed: Partition = {
-        ...partition,
-        replicas: partition.replicas.map(replace),
-        placedVersion: wanted ? state.placementVersion : partition.placedVersion,
-        placed: wanted ? [...placed, successor] : placed,
-        begun: partition.begun.filter((id) => id !== old.replicaId),
-        quarantined: partition.quarantined.filter((id) => id !== old.replicaId),
-        leader: partition.leader === old.replicaId ? null : partition.leader,
-      };
-      state.setPartition({ topic, partition: number }, changed);
+  for (const before of state.sortedTopics().flatMap(({ partitions }) => partitions)) {
+    if (!before.placed.includes(old.replicaId)) continue;
+    const wanted = before.replicas.includes(old.replicaId);
+    const partition = withoutReplica(before, old.replicaId);
+    state.setPartition({
+      ...partition,
+      replicas: partition.replicas.map(replace),
+      placedVersion: wanted ? state.placementVersion : partition.placedVersion,
+      placed: wanted ? [...partition.placed, successor] : partition.placed,
+      leader: partition.leader === old.replicaId ? null : partition.leader,
     });
   }
-  for (const [key, tombstone] of [...state.tombstones]) {
-    if (tombstone.replicaId === old.replicaId) state.tombstones.delete(key);
-  }
+  state.removeTombstonesOf(old.replicaId);
 }
 
 /** The leader's judgement on which brokers can be reached. */

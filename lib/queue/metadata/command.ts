@@ -9,7 +9,6 @@
  */
 
 import * as t from "../../base/codec.ts";
-
 import { errorFromWire, errorToWire, TrilogError, type WireError } from "../../base/errors.ts";
 import { FIRST_LEVEL, notYet } from "../../base/levels.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
@@ -110,10 +109,7 @@ function inTerm<Fields extends object, Answer, State>(
  * that is set in it: its replicas would refuse it as nonsense.
  */
 export function refuseLater<Fields>(
-  { name, fields: codec, since = FIRST_LEVEL }: Pick<
-    Command<Fields, unknown>,
-    "name" | "fields" | "since"
-  >,
+  { name, fields: codec, since = FIRST_LEVEL }: Command<Fields, unknown>,
   fields: Fields,
   level: number,
 ): void {

@@ -44,9 +44,7 @@ export const removeBroker = change({
     state.touch(true);
     state.removeBroker(broker);
     for (const id of [...broker.superseded, broker.replicaId]) state.removed.add(id);
-    for (const [key, { replicaId }] of [...state.tombstones]) {
-      if (replicaId === broker.replicaId) state.tombstones.delete(key);
-    }
+    state.removeTombstonesOf(broker.replicaId);
   },
 });
 
@@ -62,13 +60,9 @@ function existingBroker(state: MetadataView, act: string, id: string): Broker {
 
 /** Replicas that a broker is wanted for, votes with or may still have data of. */
 export function held(state: MetadataView, replicaId: string): number {
-  let count = 0;
-  for (const { partitions } of state.topics.values()) {
-    for (const { placed, voters } of partitions) {
-      if (placed.includes(replicaId) || voters.includes(replicaId)) count += 1;
-    }
-  }
-  return count;
+  return [...state.topics.values()].flatMap(({ partitions }) => partitions)
+    .filter(({ placed, voters }) => placed.includes(replicaId) || voters.includes(replicaId))
+    .length;
 }
 
 /**
@@ -95,16 +89,16 @@ function leadElsewhere(state: MetadataState, replicaId: string): void {
   const kinds = { messages: usableLoads(state, "messages"), homes: usableLoads(state, "homes") };
   for (const topic of state.sortedTopics()) {
     const loads = kinds[kindOf(topic)];
-    topic.partitions.forEach(({ replicas }, partition) => {
-      if (replicas[0] !== replicaId) return;
+    for (const { groupId, replicas } of topic.partitions) {
+      if (replicas[0] !== replicaId) continue;
       const others = loads.filter((load) => replicas.includes(load.replicaId));
-      if (others.length === 0) return;
+      if (others.length === 0) continue;
       const chosen = least(others, ({ leaders, replicas }) => [leaders, replicas]);
       chosen.leaders += 1;
       const first = chosen.replicaId;
       const rest = replicas.filter((id) => id !== first && id !== replicaId);
-      wantReplicas(state, { topic, partition }, [first, ...rest, replicaId]);
-    });
+      wantReplicas(state, groupId, [first, ...rest, replicaId]);
+    }
   }
 }
 

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { TrilogError } from "../../base/errors.ts";
 import { command, decision } from "./command.ts";
 import type { GroupsState } from "./group_state.ts";
 import {
@@ -41,7 +41,7 @@ export const joinMembers = command({
     const refusals: (Refusal | null)[] = joins.map(() => null);
     const refuse = (at: number, thrown: unknown) => {
       if (!(thrown instanceof TrilogError)) throw thrown;
-      const { code, message, retryable } = toTrilogError(thrown);
+      const { code, message, retryable } = thrown;
       refusals[at] = { code, message, retryable };
     };
     const divided = new DividedPartitions(state.groups);

@@ -13,46 +13,25 @@ import {
   type Retirement,
   withReplica,
 } from "./reports.ts";
-
-import type { HeartbeatBrokerRequest } from "../protocol/membership.ts";
+import type { HeartbeatBrokerRequest, LedPartition } from "../protocol/membership.ts";
 import type { MetadataView, Partition } from "./state.ts";
 
-/** A partition that a broker leads. */
-export interface LedPartition extends Omit<PartitionReport, "leader"> {
-  /** Bytes on the leader's disk. */
-  readonly sizeBytes: number;
-}
-
-/** A broker that leads a partition by its own last word. */
+/** A broker that leads a partition by its own last heartbeat. */
 export interface Leader extends Pick<LedPartition, "epoch" | "term"> {
   readonly replicaId: string;
 }
 
-interface HostedReplica {
-  readonly groupId: string;
-  readonly epoch: number;
-  readonly quarantined: boolean;
-  readonly repairing: boolean;
-}
-
-export interface Heartbeat {
-  /** Placement version that the broker had before it listed what it hosts. */
-  readonly assignmentVersion: number;
-  readonly led: readonly LedPartition[];
-  readonly hosted: readonly HostedReplica[];
-  /** How long commits take there, in milliseconds; null where there were none. */
-  readonly commitMs: number | null;
-  /** Where it is there, the lists are changes: see `heartbeatBrokerMethod`. */
-  readonly news?: HeartbeatBrokerRequest["news"];
-}
+type Heartbeat =
+  & Pick<HeartbeatBrokerRequest, "assignmentVersion" | "led" | "hosted" | "commitMs">
+  & Partial<Pick<HeartbeatBrokerRequest, "news">>;
 
 /** What a broker has said, in its last heartbeat and in those that this one goes on from. */
-class Word {
+class BrokerReport {
   number = 0;
   assignmentVersion = 0;
   commitMs: number | null = null;
   readonly led = new Map<string, LedPartition>();
-  readonly hosted = new Map<string, HostedReplica>();
+  readonly hosted = new Map<string, Heartbeat["hosted"][number]>();
   /** Groups whose entries in the lists may be news to the managers. */
   readonly ledNews = new Set<string>();
   readonly hostedNews = new Set<string>();
@@ -73,7 +52,7 @@ const SEARCH_ALL_MS = 10_000;
 
 export class Heartbeats {
   /** By replica id. */
-  private readonly last = new Map<string, Word>();
+  private readonly last = new Map<string, BrokerReport>();
   /** By group. */
   private readonly latest = new Map<string, LatestReport>();
   private offsetsReportedMs: number | null = null;
@@ -97,30 +76,30 @@ export class Heartbeats {
     // What a repeated or overtaken one says was heard already.
     if (!isWhole && before !== undefined && news.number <= before.number) return true;
     if (!isWhole && before?.number !== news.after) return false;
-    const word = isWhole ? new Word() : before!;
+    const known = isWhole ? new BrokerReport() : before!;
     const gone = isWhole ? before?.led.keys() ?? [] : news.ledNoMore;
     for (const groupId of [...gone, ...led.map((one) => one.groupId)]) {
       this.noteVersion(groupId, replicaId, before);
     }
-    const isNews = isWhole || assignmentVersion !== word.assignmentVersion ||
+    const isNews = isWhole || assignmentVersion !== known.assignmentVersion ||
       led.length + hosted.length + news.gone.length + news.ledNoMore.length > 0;
     if (isNews) this.settledVersion = null;
-    Object.assign(word, { assignmentVersion, commitMs, number: news?.number ?? 0 });
-    for (const groupId of news?.gone ?? []) word.hosted.delete(groupId);
-    for (const groupId of news?.ledNoMore ?? []) word.led.delete(groupId);
+    Object.assign(known, { assignmentVersion, commitMs, number: news?.number ?? 0 });
+    for (const groupId of news?.gone ?? []) known.hosted.delete(groupId);
+    for (const groupId of news?.ledNoMore ?? []) known.led.delete(groupId);
     for (const replica of hosted) {
-      word.hosted.set(replica.groupId, replica);
-      word.hostedNews.add(replica.groupId);
+      known.hosted.set(replica.groupId, replica);
+      known.hostedNews.add(replica.groupId);
     }
-    for (const said of led) this.takeLed(word, replicaId, said);
-    this.last.set(replicaId, word);
+    for (const said of led) this.takeLed(known, replicaId, said);
+    this.last.set(replicaId, known);
     return true;
   }
 
-  private takeLed(word: Word, leader: string, said: LedPartition): void {
+  private takeLed(known: BrokerReport, leader: string, said: LedPartition): void {
     const { groupId, epoch, term } = said;
-    word.led.set(groupId, said);
-    word.ledNews.add(groupId);
+    known.led.set(groupId, said);
+    known.ledNews.add(groupId);
     const latest = this.latest.get(groupId)?.said;
     // Terms of two epochs are counted apart: an earlier one may have come further.
     const isOld = latest !== undefined &&
@@ -129,7 +108,7 @@ export class Heartbeats {
   }
 
   /** Keeps the placement that a leader had when it last said what is replaced now. */
-  private noteVersion(groupId: string, replicaId: string, before: Word | undefined): void {
+  private noteVersion(groupId: string, replicaId: string, before: BrokerReport | undefined): void {
     const latest = this.latest.get(groupId);
     if (before === undefined || latest?.leader !== replicaId) return;
     if (before.led.get(groupId) === latest.said) {
@@ -207,9 +186,9 @@ export class Heartbeats {
   private doubtAll(nowMs: number): void {
     this.searchedAllMs = nowMs;
     this.settledVersion = null;
-    for (const word of this.last.values()) {
-      for (const groupId of word.led.keys()) word.ledNews.add(groupId);
-      for (const groupId of word.hosted.keys()) word.hostedNews.add(groupId);
+    for (const known of this.last.values()) {
+      for (const groupId of known.led.keys()) known.ledNews.add(groupId);
+      for (const groupId of known.hosted.keys()) known.hostedNews.add(groupId);
     }
   }
 
@@ -217,9 +196,9 @@ export class Heartbeats {
     const news: PartitionReport[] = [];
     for (const [leader, { led, ledNews }] of this.last) {
       for (const groupId of ledNews) {
-        const partition = partitionOf(state, groupId);
+        const partition = state.recordOf(groupId);
         const full = led.get(groupId);
-        if (partition !== null && full !== undefined) {
+        if (partition !== undefined && full !== undefined) {
           const { sizeBytes: _, ...said } = full;
           const report = { ...said, leader };
           if (reported(partition, report) !== partition) {
@@ -238,9 +217,9 @@ export class Heartbeats {
     const news: ReplicaReport[] = [];
     for (const [replicaId, { assignmentVersion, hosted, hostedNews }] of this.last) {
       for (const groupId of hostedNews) {
-        const partition = partitionOf(state, groupId);
+        const partition = state.recordOf(groupId);
         const replica = hosted.get(groupId);
-        if (partition !== null && replica !== undefined) {
+        if (partition !== undefined && replica !== undefined) {
           const { placedVersion } = partition;
           // It may list a replica that was deleted since; a later heartbeat has the placement.
           if (assignmentVersion < placedVersion) continue;
@@ -282,8 +261,8 @@ export class Heartbeats {
     const latest = this.latest.get(groupId);
     if (latest === undefined) return false;
     const { said, leader } = latest;
-    const word = this.last.get(leader);
-    const { assignmentVersion } = word?.led.get(groupId) === said ? word : latest;
+    const known = this.last.get(leader);
+    const { assignmentVersion } = known?.led.get(groupId) === said ? known : latest;
     return said.epoch === epoch && said.term >= leaderTerm && assignmentVersion >= placedVersion &&
       said.membershipIndex >= membershipIndex && !said.voters.includes(replicaId);
   }
@@ -302,22 +281,17 @@ export class Heartbeats {
   private burials(state: MetadataView): Buried[] {
     const due: Buried[] = [];
     for (const { groupId, replicaId, version } of state.tombstones.values()) {
-      const word = this.last.get(replicaId);
-      if (word === undefined || word.assignmentVersion < version) continue;
-      if (!word.hosted.has(groupId)) due.push({ groupId, replicaId, version });
+      const known = this.last.get(replicaId);
+      if (known === undefined || known.assignmentVersion < version) continue;
+      if (!known.hosted.has(groupId)) due.push({ groupId, replicaId, version });
     }
     return due;
   }
 }
 
-function partitionOf(state: MetadataView, groupId: string): Partition | null {
-  const placed = state.partitionOf(groupId);
-  return placed === undefined ? null : placed.topic.partitions[placed.partition];
-}
-
 function isUrgent(state: MetadataView, said: PartitionReport): boolean {
-  const partition = partitionOf(state, said.groupId);
-  if (partition === null) return false;
+  const partition = state.recordOf(said.groupId);
+  if (partition === undefined) return false;
   const after = reported(partition, said);
   return after.leaderTerm !== partition.leaderTerm || after.voters !== partition.voters;
 }

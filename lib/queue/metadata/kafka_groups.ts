@@ -36,6 +36,7 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { decision } from "./command.ts";
 import { type JoinedKafkaMember, joinedKafkaMember } from "./group_records.ts";
 import type { GroupsState } from "./group_state.ts";
@@ -44,7 +45,6 @@ import { assignedPartitions } from "../protocol/kafka_assignment.ts";
 
 const done = t.record({ done: t.flag });
 const notDone = { done: false };
-const NOTHING = new Uint8Array(0);
 
 /** Begins a generation with these members; refused while the group has trilog's own ones. */
 export const formKafkaGroup = decision({
@@ -69,7 +69,7 @@ export const formKafkaGroup = decision({
       name,
       ...chosen,
       state: "assigning",
-      members: members.map((joined) => ({ joined: owned(joined), assignment: NOTHING })),
+      members: members.map((joined) => ({ joined: owned(joined), assignment: EMPTY_BYTES })),
     });
     return { done: true };
   },
@@ -92,7 +92,7 @@ export const assignKafkaGroup = decision({
     const given = new Map(assignments.map(({ member, assignment }) => [member, assignment]));
     const members = kafka.members.map(({ joined }) => ({
       joined,
-      assignment: given.get(joined.id)?.slice() ?? NOTHING,
+      assignment: given.get(joined.id)?.slice() ?? EMPTY_BYTES,
     }));
     state.kafkaGroups.set(name, { ...kafka, state: "stable", members });
     const consumed = members.flatMap(({ assignment }) =>

@@ -29,7 +29,7 @@ import { place, rearrange } from "./moves.ts";
 import { recover } from "./recoveries.ts";
 import { report } from "./reports.ts";
 import { forget, noteUses, register, retireConsumer } from "./registrations.ts";
-import { type Items, type Section, sections } from "./sections.ts";
+import { type Items, sections } from "./sections.ts";
 import { keepSilences } from "./silences.ts";
 import { HOMES_SINCE } from "../protocol/work.ts";
 import { MetadataState, type MetadataView } from "./state.ts";
@@ -231,14 +231,8 @@ function* joined(pieces: Iterable<Uint8Array>): Generator<Uint8Array, void, void
   yield concatBytes(some);
 }
 
-interface SavedSection {
-  readonly section: Section;
-  readonly version: number;
-  readonly data: Packable;
-}
-
 /** The sections of a snapshot; throws `unsupported_version` or `malformed`. */
-function* sectionsOf(snapshot: Uint8Array): Generator<SavedSection, void, void> {
+function* sectionsOf(snapshot: Uint8Array) {
   if (snapshot[0] !== FORMAT_VERSION) throw newer(`format version ${snapshot[0]}`);
   const saved = unpack(snapshot.subarray(1));
   if (!Array.isArray(saved)) throw malformed("not a list of sections");
@@ -246,18 +240,11 @@ function* sectionsOf(snapshot: Uint8Array): Generator<SavedSection, void, void> 
     if (!Array.isArray(part) || part.length !== 3) throw malformed("not a section");
     const [name, version, data] = part as [Packable, Packable, Packable];
     const section = sections.find((section) => section.name === name);
-    if (section === undefined || !canRead(section, version)) {
-      throw newer(`section ${name} version ${version}`);
-    }
+    const isKnown = section !== undefined && typeof version === "number" && version >= 1 &&
+      version <= section.version;
+    if (!isKnown) throw newer(`section ${name} version ${version}`);
     yield { section, version, data };
   }
-}
-
-function canRead(
-  { version: newest, oldestVersion = newest }: Section,
-  version: Packable,
-): version is number {
-  return typeof version === "number" && version >= oldestVersion && version <= newest;
 }
 
 /** Runs an administrative act and notes its outcome. */

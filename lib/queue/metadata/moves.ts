@@ -17,7 +17,6 @@ import {
   type MetadataState,
   type MetadataView,
   type Partition,
-  type PlacedPartition,
   tombstoneKey,
 } from "./state.ts";
 
@@ -27,13 +26,12 @@ export const place = change({
     `move partition ${topic}/${partition} to ${brokers.join(",")}`,
   fields: movePartitionMethod.fields,
   apply(state, fields) {
-    const placed = existingPartition(state, "move", fields);
-    const before = placed.topic.partitions[placed.partition];
+    const before = existingPartition(state, "move", fields);
     const replicas = newPlaces(state, before, fields);
     state.pinned.add(before.groupId);
     if (before.replicas.join() === replicas.join()) return;
     state.touch(true);
-    wantReplicas(state, placed, replicas);
+    wantReplicas(state, before.groupId, replicas);
   },
 });
 
@@ -55,7 +53,7 @@ export const rearrange = decidedChange({
     const fitting = moves.filter((move) => fits(state, move, levelOf(context)));
     if (fitting.length > 0) state.touch(true);
     for (const { groupId, replicas } of fitting) {
-      wantReplicas(state, state.partitionOf(groupId)!, replicas);
+      wantReplicas(state, groupId, replicas);
       state.pinned.delete(groupId);
     }
   },
@@ -66,9 +64,8 @@ function fits(
   { groupId, placedVersion, replicas }: Rearrangement,
   level: number,
 ): boolean {
-  const placed = state.partitionOf(groupId);
-  if (placed === undefined) return false;
-  const before = placed.topic.partitions[placed.partition];
+  const before = state.recordOf(groupId);
+  if (before === undefined) return false;
   const most = limits.partitionReplicas;
   const least = level < 2 ? most : Math.min(state.fewestCopies, before.replicas.length);
   const { size } = new Set(replicas);
@@ -99,11 +96,11 @@ export function mayHold(state: MetadataView, replicaId: string, groupId: string)
 /** Sets the wanted replicas of a partition, in a placement version that is new already. */
 export function wantReplicas(
   state: MetadataState,
-  at: PlacedPartition,
+  groupId: string,
   replicas: readonly string[],
 ): void {
-  const before = state.topics.get(at.topic.name)!.partitions[at.partition];
-  state.setPartition(at, {
+  const before = state.recordOf(groupId)!;
+  state.setPartition({
     ...before,
     replicas,
     placedVersion: state.placementVersion,
@@ -116,7 +113,7 @@ export function existingPartition(
   state: MetadataView,
   act: string,
   fields: { readonly topic: string; readonly partition: number },
-): PlacedPartition {
+): Partition {
   const topic = state.topics.get(fields.topic);
   if (topic === undefined) {
     const message = `Cannot ${act} partition: there is no topic of that name`;
@@ -129,7 +126,7 @@ export function existingPartition(
         `${topic.partitions.length} partitions`,
     );
   }
-  return { topic, partition: fields.partition };
+  return topic.partitions[fields.partition];
 }
 
 /** Replica ids of the wanted brokers; throws where they cannot be. */

@@ -19,14 +19,8 @@ import { isNextRange, nextEpochOffset } from "../protocol/epoch_offsets.ts";
 import { recoverPartitionMethod } from "../protocol/upkeep.ts";
 import { change } from "./command.ts";
 import { existingPartition, mayHold } from "./moves.ts";
-import {
-  kindOf,
-  type MetadataState,
-  type MetadataView,
-  type Partition,
-  type PlacedPartition,
-} from "./state.ts";
-import { isUsable, serverOf } from "./placement.ts";
+import { kindOf, type MetadataState, type MetadataView, type Partition } from "./state.ts";
+import { isUsable, type PlacementBroker, serverOf } from "./placement.ts";
 import { placementBrokers } from "./topics.ts";
 
 type RecoverFields = t.Decoded<typeof recoverPartitionMethod.fields>;
@@ -36,15 +30,14 @@ export const recover = change({
   audit: ({ topic, partition }) => `recover partition ${topic}/${partition} with loss`,
   fields: recoverPartitionMethod.fields,
   apply(state, fields) {
-    const at = existingPartition(state, "recover", fields);
-    const before = at.topic.partitions[at.partition];
+    const before = existingPartition(state, "recover", fields);
     refuseNeedless(state, before, fields);
     const { groupId } = before;
     const endOffset = Math.max(fields.endOffset, before.endOffset);
     const epoch = before.epoch + 1;
-    const replicas = newReplicas(state, at, fields.survivor);
+    const replicas = newReplicas(state, before, fields);
     state.touch(true);
-    state.setPartition(at, {
+    state.setPartition({
       ...before,
       epoch,
       endOffset,
@@ -119,24 +112,17 @@ function isLost(
 }
 
 /** The survivor, then living brokers, those that had the partition first. */
-function newReplicas(state: MetadataState, at: PlacedPartition, survivor: string): string[] {
-  const partition = at.topic.partitions[at.partition];
-  const { groupId } = partition;
-  const loads = placementBrokers(state, kindOf(at.topic)).filter(({ replicaId }) =>
-    replicaId !== survivor && mayHold(state, replicaId, groupId)
+function newReplicas(state: MetadataState, partition: Partition, fields: RecoverFields): string[] {
+  const { topic: name, survivor } = fields;
+  const loads = placementBrokers(state, kindOf({ name })).filter(({ replicaId }) =>
+    replicaId !== survivor && mayHold(state, replicaId, partition.groupId)
   );
-  const cost = (load: typeof loads[number]) => [
-    Number(!isUsable(load)),
-    Number(!partition.replicas.includes(load.replicaId)),
-    load.replicas,
-  ];
-  loads.sort((left, right) => {
-    const [a, b] = [cost(left), cost(right)];
-    const at = a.findIndex((value, index) => value !== b[index]);
-    return at < 0 ? (left.replicaId < right.replicaId ? -1 : 1) : a[at] - b[at];
-  });
-  const survivors = state.brokerOf(survivor);
-  const servers = new Set(survivors === undefined ? [] : [serverOf(survivors)]);
+  const had = ({ replicaId }: PlacementBroker) => Number(partition.replicas.includes(replicaId));
+  loads.sort((left, right) =>
+    Number(isUsable(right)) - Number(isUsable(left)) || had(right) - had(left) ||
+    left.replicas - right.replicas || (left.replicaId < right.replicaId ? -1 : 1)
+  );
+  const servers = new Set([serverOf(state.brokerOf(survivor)!)]);
   const others = loads.filter(({ server }) => !servers.has(server) && servers.add(server));
   const places = others.slice(0, limits.partitionReplicas - 1);
   return [survivor, ...places.map(({ replicaId }) => replicaId)];

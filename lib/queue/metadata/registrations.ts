@@ -15,8 +15,7 @@ import {
   type RegistrationKind,
   retireConsumerMethod,
 } from "../protocol/registrations.ts";
-import type { Registration } from "./registration_records.ts";
-import type { MetadataState, MetadataView, Topic } from "./state.ts";
+import type { MetadataState, MetadataView, Registration, Topic } from "./state.ts";
 import { createTopic } from "./topics.ts";
 
 const kind = t.word<RegistrationKind>("producer", "consumer");

@@ -99,13 +99,12 @@ export function reported(partition: Partition, said: PartitionReport): Partition
 }
 
 function applyReport(state: MetadataState, said: PartitionReport): void {
-  const placed = state.partitionOf(said.groupId);
-  if (placed === undefined || state.brokerOf(said.leader) === undefined) return;
-  const before = placed.topic.partitions[placed.partition];
+  const before = state.recordOf(said.groupId);
+  if (before === undefined || state.brokerOf(said.leader) === undefined) return;
   const after = reported(before, said);
   if (after === before) return;
   if (after.leaderTerm !== before.leaderTerm || after.voters !== before.voters) state.touch(false);
-  state.setPartition(placed, after);
+  state.setPartition(after);
 }
 
 /** The partition as it is once `said` is taken in; the same object where it says nothing new. */
@@ -125,20 +124,16 @@ export function withReplica(partition: Partition, said: ReplicaReport): Partitio
 }
 
 function applyReplicaReport(state: MetadataState, said: ReplicaReport): void {
-  const placed = state.partitionOf(said.groupId);
-  if (placed === undefined) return;
-  const before = placed.topic.partitions[placed.partition];
+  const before = state.recordOf(said.groupId);
+  if (before === undefined) return;
   const after = withReplica(before, said);
-  if (after !== before) state.setPartition(placed, after);
+  if (after !== before) state.setPartition(after);
 }
 
-function isDue(state: MetadataState, retirement: Retirement): boolean {
-  const placed = state.partitionOf(retirement.groupId);
-  if (placed === undefined) return false;
-  const partition = placed.topic.partitions[placed.partition];
-  return partition.epoch === retirement.epoch &&
-    partition.placedVersion === retirement.placedVersion &&
-    isUnwanted(partition, retirement.replicaId);
+function isDue(state: MetadataState, { groupId, epoch, replicaId, placedVersion }: Retirement) {
+  const partition = state.recordOf(groupId);
+  return partition?.epoch === epoch && partition.placedVersion === placedVersion &&
+    isUnwanted(partition, replicaId);
 }
 
 /** Whether a replica that may have data is neither wanted nor a voter any more. */
@@ -148,17 +143,18 @@ export function isUnwanted(partition: Partition, replicaId: string): boolean {
 }
 
 function retire(state: MetadataState, { groupId, epoch, replicaId }: Retirement): void {
-  const placed = state.partitionOf(groupId);
-  if (placed === undefined) return;
-  const partition = placed.topic.partitions[placed.partition];
+  const partition = withoutReplica(state.recordOf(groupId)!, replicaId);
   state.setTombstone({ groupId, epoch, replicaId, version: state.placementVersion });
-  state.setPartition(placed, {
+  state.setPartition({ ...partition, retired: [...new Set([...partition.retired, replicaId])] });
+}
+
+/** The partition once an identity has no data of it any more. */
+export function withoutReplica(partition: Partition, replicaId: string): Partition {
+  const isOther = (id: string) => id !== replicaId;
+  return {
     ...partition,
-    placed: partition.placed.filter((id) => id !== replicaId),
-    begun: partition.begun.filter((id) => id !== replicaId),
-    quarantined: partition.quarantined.filter((id) => id !== replicaId),
-    retired: partition.retired.includes(replicaId)
-      ? partition.retired
-      : [...partition.retired, replicaId],
-  });
+    placed: partition.placed.filter(isOther),
+    begun: partition.begun.filter(isOther),
+    quarantined: partition.quarantined.filter(isOther),
+  };
 }

@@ -13,14 +13,14 @@ import { keptMoment } from "../protocol/history.ts";
 import { nodeNumber } from "../protocol/mod.ts";
 import { auditEntry, userRecord } from "../protocol/users.ts";
 import { groupCodec, kafkaGroupCodec, undatedGroupCodec } from "./group_records.ts";
-import { topicOptions as optionsCodec } from "../protocol/topic_options.ts";
-import { registrationCodec } from "./registration_records.ts";
-import { type StoredRequest, storedRequest } from "./requests.ts";
+import { topicOptions } from "../protocol/topic_options.ts";
+import { storedRequest } from "./requests.ts";
 import { ownCopy } from "./users.ts";
 import {
   brokerCodec,
   type MetadataState,
   recoveryCodec,
+  registrationCodec,
   sortedValues,
   tombstoneCodec,
   topicCodec,
@@ -31,26 +31,10 @@ export interface Items extends Iterable<Packable> {
   readonly length: number;
 }
 
-/** Records as they are now, encoded when they are taken: those of large clusters take a second. */
-class Encoded<T> implements Items {
-  /** `records`: a list of its own, which does not change any more. */
-  constructor(private readonly codec: t.Codec<T>, private readonly records: readonly T[]) {}
-
-  get length(): number {
-    return this.records.length;
-  }
-
-  *[Symbol.iterator](): Generator<Packable, void, void> {
-    for (const record of this.records) yield this.codec.encode(record);
-  }
-}
-
 export interface Section {
   readonly name: string;
-  /** Of the section's own format, from 1. */
+  /** Of the section's own format, from 1; all earlier ones can be read. */
   readonly version: number;
-  /** The oldest version that can be read; `version` where it is left out. */
-  readonly oldestVersion?: number;
   /** It is left out while it is empty: earlier versions do not know it. */
   readonly isOptional?: true;
   /** Shows the state as it is now, whatever is applied before all items are taken. */
@@ -66,211 +50,126 @@ const clusterCodec = t.record({
   fewestCopies: t.since(2, t.whole, limits.partitionReplicas),
 });
 
-const cluster: Section = {
-  name: "cluster",
-  version: 1,
-  save: (state) => clusterCodec.encode(state) as readonly Packable[],
-  load: (state, saved) => Object.assign(state, clusterCodec.decode(saved, "cluster section")),
-};
-
-const counters = valueSection("counters", t.name, t.whole, (state) => state.counters);
-
-const brokers = listSection(
-  "brokers",
-  brokerCodec,
-  (state) => state.sortedBrokers(),
-  (state, broker) => state.setBroker(broker),
-);
-
-/** Version 2: partitions say which replicas have begun, and which are quarantined. */
-const topics: Section = {
-  ...listSection(
-    "topics",
-    topicCodec,
-    (state) => state.sortedTopics(),
-    (state, topic) => state.setTopic(topic),
-  ),
-  version: 2,
-  oldestVersion: 1,
-};
-
-const topicOptions: Section = {
-  ...valueSection("topic_options", t.name, optionsCodec, (state) => state.topicOptions),
-  isOptional: true,
-};
-
-const tombstones = listSection(
-  "tombstones",
-  tombstoneCodec,
-  (state) => sortedValues(state.tombstones),
-  (state, tombstone) => state.setTombstone(tombstone),
-);
-
 /** As they were stored before they were forgotten by age. */
-const undatedRequests = t.list(
-  t.record<Omit<StoredRequest, "timeMs">>({
-    requestId: t.text,
-    command: t.token,
-    answer: t.binary,
+const undatedRequests = t.list(t.grown(storedRequest, { fields: 3, added: [0] }));
+
+/** All sections, in the order in which they are written. */
+export const sections: readonly Section[] = [
+  {
+    name: "cluster",
+    version: 1,
+    save: (state) => clusterCodec.encode(state) as readonly Packable[],
+    load: (state, saved) => Object.assign(state, clusterCodec.decode(saved, "cluster section")),
+  },
+  valueSection("counters", t.name, t.whole, (state) => state.counters),
+  listSection("brokers", brokerCodec, {
+    all: (state) => state.sortedBrokers(),
+    add: (state, broker) => state.setBroker(broker),
   }),
-);
+  listSection("topics", topicCodec, {
+    all: (state) => state.sortedTopics(),
+    add: (state, topic) => state.setTopic(topic),
+    // Partitions did not say which replicas have begun, and which are quarantined.
+    first: t.list(topicCodec).decode,
+  }),
+  listSection("tombstones", tombstoneCodec, {
+    all: (state) => sortedValues(state.tombstones),
+    add: (state, tombstone) => state.setTombstone(tombstone),
+  }),
+  listSection("requests", storedRequest, {
+    all: (state) => state.requests.stored(),
+    add: (state, request) => state.requests.load([request]),
+    first: undatedRequests.decode,
+  }),
+  recordSection("producers", registrationCodec, "id", (state) => state.producers),
+  recordSection("consumers", registrationCodec, "id", (state) => state.consumers),
+  listSection("groups", groupCodec, {
+    all: (state) => sortedValues(state.groups),
+    add: (state, group) => state.groups.set(group.name, group),
+    first: (saved, thing) =>
+      t.list(undatedGroupCodec).decode(saved, thing).map((group) => ({ ...group, born: 0 })),
+  }),
+  recordSection("kafka_groups", kafkaGroupCodec, "name", (state) => state.kafkaGroups),
+  setSection("draining", (state) => state.draining),
+  setSection("removed", (state) => state.removed),
+  setSection("pinned", (state) => state.pinned),
+  recordSection("recoveries", recoveryCodec, "groupId", (state) => state.recoveries),
+  valueSection("silences", t.token, t.whole, (state) => state.silences),
+  recordSection("node_numbers", nodeNumber, "id", (state) => state.nodeNumbers),
+  listSection("users", userRecord, {
+    all: (state) => sortedValues(state.users),
+    add: (state, user) => state.users.set(user.name, ownCopy(user)),
+  }),
+  listSection("audit", auditEntry, {
+    all: (state) => [...state.audit],
+    add: (state, entry) => state.audit.push(entry),
+  }),
+  optional(valueSection("topic_options", t.name, topicOptions, (state) => state.topicOptions)),
+  optional(listSection("history", keptMoment, {
+    all: (state) => state.history.list,
+    add: (state, moment) => state.history.add(moment),
+  })),
+];
 
-const requests: Section = {
-  name: "requests",
-  version: 2,
-  oldestVersion: 1,
-  save: (state) => new Encoded(storedRequest, state.requests.stored()),
-  load(state, saved, version) {
-    const loaded = version === 1
-      ? undatedRequests.decode(saved, "requests section").map((one) => ({ ...one, timeMs: 0 }))
-      : t.list(storedRequest).decode(saved, "requests section");
-    state.requests.load(loaded);
-  },
-};
-
-const producers = recordSection("producers", registrationCodec, "id", (state) => state.producers);
-const consumers = recordSection("consumers", registrationCodec, "id", (state) => state.consumers);
-
-const groupList = t.list(groupCodec);
-const undatedGroupList = t.list(undatedGroupCodec);
-
-const groups: Section = {
-  name: "groups",
-  version: 2,
-  oldestVersion: 1,
-  save: (state) => new Encoded(groupCodec, sortedValues(state.groups)),
-  load(state, saved, version) {
-    const loaded = version === 1
-      ? undatedGroupList.decode(saved, "groups section").map((group) => ({ ...group, born: 0 }))
-      : groupList.decode(saved, "groups section");
-    for (const group of loaded) state.groups.set(group.name, group);
-  },
-};
-
-const kafkaGroups = recordSection(
-  "kafka_groups",
-  kafkaGroupCodec,
-  "name",
-  (state) => state.kafkaGroups,
-);
-
-const draining = setSection("draining", (state) => state.draining);
-const removed = setSection("removed", (state) => state.removed);
-const pinned = setSection("pinned", (state) => state.pinned);
-
-const recoveries = recordSection(
-  "recoveries",
-  recoveryCodec,
-  "groupId",
-  (state) => state.recoveries,
-);
-const silences = valueSection("silences", t.token, t.whole, (state) => state.silences);
-const nodeNumbers = recordSection("node_numbers", nodeNumber, "id", (state) => state.nodeNumbers);
-
-const users = listSection(
-  "users",
-  userRecord,
-  (state) => sortedValues(state.users),
-  (state, user) => state.users.set(user.name, ownCopy(user)),
-);
-
-const audit = listSection(
-  "audit",
-  auditEntry,
-  (state) => [...state.audit],
-  (state, entry) => state.audit.push(entry),
-);
-
-const history: Section = {
-  ...listSection(
-    "history",
-    keptMoment,
-    (state) => state.history.list,
-    (state, moment) => state.history.add(moment),
-  ),
-  isOptional: true,
-};
+function optional(section: Section): Section {
+  return { ...section, isOptional: true };
+}
 
 /** Of a map whose records hold their keys. One that was replaced may be at another place in it. */
 function recordSection<Item, Field extends keyof Item>(
-  sectionName: string,
+  name: string,
   codec: t.Codec<Item>,
   key: Field,
   mapOf: (state: MetadataState) => Map<Item[Field], Item>,
 ): Section {
-  return listSection(
-    sectionName,
-    codec,
-    (state) => [...mapOf(state).values()].sort((left, right) => left[key] < right[key] ? -1 : 1),
-    (state, item) => mapOf(state).set(item[key], item),
-  );
+  return listSection(name, codec, {
+    all: (state) => [...mapOf(state).values()].sort((one, other) => one[key] < other[key] ? -1 : 1),
+    add: (state, item) => mapOf(state).set(item[key], item),
+  });
 }
 
 /** Of a map from names to values, as pairs. */
 function valueSection<Value>(
-  sectionName: string,
+  name: string,
   key: t.Codec<string>,
   value: t.Codec<Value>,
   mapOf: (state: MetadataState) => Map<string, Value>,
 ): Section {
-  return listSection(
-    sectionName,
-    t.record<{ key: string; value: Value }>({ key, value }),
-    (state) =>
+  return listSection(name, t.record<{ key: string; value: Value }>({ key, value }), {
+    all: (state) =>
       [...mapOf(state).keys()].sort().map((key) => ({ key, value: mapOf(state).get(key)! })),
-    (state, { key, value }) => mapOf(state).set(key, value),
-  );
+    add: (state, { key, value }) => mapOf(state).set(key, value),
+  });
 }
 
-function setSection(
-  sectionName: string,
-  setOf: (state: MetadataState) => Set<string>,
-): Section {
-  return listSection(
-    sectionName,
-    t.token,
-    (state) => [...setOf(state)].sort(),
-    (state, item) => setOf(state).add(item),
-  );
+function setSection(name: string, setOf: (state: MetadataState) => Set<string>): Section {
+  return listSection(name, t.token, {
+    all: (state) => [...setOf(state)].sort(),
+    add: (state, item) => setOf(state).add(item),
+  });
 }
 
-function listSection<T>(
-  sectionName: string,
-  codec: t.Codec<T>,
-  all: (state: MetadataState) => readonly T[],
-  add: (state: MetadataState, item: T) => unknown,
-): Section {
-  const items = t.list(codec);
+interface Listing<T> {
+  /** A list of its own, which does not change any more. */
+  all(state: MetadataState): readonly T[];
+  add(state: MetadataState, item: T): unknown;
+  /** For a section of version 2: reads version 1. */
+  readonly first?: (saved: Packable, thing: string) => readonly T[];
+}
+
+function listSection<T>(name: string, codec: t.Codec<T>, { all, add, first }: Listing<T>): Section {
   return {
-    name: sectionName,
-    version: 1,
-    save: (state) => new Encoded(codec, all(state)),
-    load(state, saved) {
-      for (const item of items.decode(saved, `${sectionName} section`)) add(state, item);
+    name,
+    version: first === undefined ? 1 : 2,
+    save(state) {
+      const records = all(state);
+      // Each is encoded when it is taken: those of large clusters take a second.
+      const encoded = () => records.values().map((record) => codec.encode(record));
+      return { length: records.length, [Symbol.iterator]: encoded };
+    },
+    load(state, saved, version) {
+      const decode = version === 1 && first !== undefined ? first : t.list(codec).decode;
+      for (const item of decode(saved, `${name} section`)) add(state, item);
     },
   };
 }
-
-/** All sections, in the order in which they are written. */
-export const sections: readonly Section[] = [
-  cluster,
-  counters,
-  brokers,
-  topics,
-  tombstones,
-  requests,
-  producers,
-  consumers,
-  groups,
-  kafkaGroups,
-  draining,
-  removed,
-  pinned,
-  recoveries,
-  silences,
-  nodeNumbers,
-  users,
-  audit,
-  topicOptions,
-  history,
-];

@@ -8,12 +8,10 @@ import { assert } from "../../base/assert.ts";
 import * as t from "../../base/codec.ts";
 import { limits } from "../../base/limits.ts";
 import { partitionFields } from "../protocol/method.ts";
-import type { NodeNumber } from "../protocol/mod.ts";
+import { type KeptMoment, type NodeNumber, topicSettings } from "../protocol/mod.ts";
 import { outlivesTopic, type TopicOption } from "../protocol/topic_options.ts";
 import type { AuditEntry, UserRecord } from "../protocol/users.ts";
 import type { ConsumerGroup, KafkaGroup } from "./group_records.ts";
-import { Moments } from "./moments.ts";
-import type { Registration } from "./registration_records.ts";
 import { AnsweredRequests } from "./requests.ts";
 import { HOMES_TOPIC } from "../protocol/work.ts";
 
@@ -35,10 +33,6 @@ export const brokerCodec = t.record({
   server: t.since(2, t.label, ""),
 });
 export type Broker = t.Decoded<typeof brokerCodec>;
-
-export const settingsCodec = t.record({ retentionBytes: t.whole, retentionMs: t.whole });
-/** Limits of each partition of a topic; 0 means none. */
-export type TopicSettings = t.Decoded<typeof settingsCodec>;
 
 const fullPartition = t.record({
   /** Raft group, `p/<topic number>/<partition>`; topic numbers are never reused. */
@@ -73,17 +67,15 @@ const fullPartition = t.record({
   quarantined: t.list(t.token),
 });
 export type Partition = t.Decoded<typeof fullPartition>;
-/**
- * Until these are reported nothing is known of `begun` and `quarantined`, as in older snapshots.
- */
-export const partitionCodec = t.grown(fullPartition, { fields: 13, added: [[], []] });
+/** Until these are reported nothing is known of `begun` and `quarantined`, as in older snapshots. */
+const partitionCodec = t.grown(fullPartition, { fields: 13, added: [[], []] });
 
 export const topicCodec = t.record({
   name: t.name,
   /** Never reused, unlike the name. */
   number: t.whole,
   createdAtMs: t.whole,
-  settings: settingsCodec,
+  settings: topicSettings,
   /** By partition number. */
   partitions: t.list(partitionCodec),
 });
@@ -109,6 +101,26 @@ export const recoveryCodec = t.record({
 /** A partition that was recovered with loss; see `recoveries.ts`. */
 export type Recovery = t.Decoded<typeof recoveryCodec>;
 
+const fullRegistration = t.record({
+  /** Never given to another of its kind. */
+  id: t.whole,
+  topic: t.name,
+  /** Distinguishes the topic from a later one of the same name. */
+  topicNumber: t.whole,
+  /** The only partition that a consumer reads; null for all, and for producers. */
+  partition: t.nullable(t.whole),
+  /** Partitions that the topic had when this was made. */
+  partitions: t.whole,
+  /** A consumer that is being deleted. */
+  retired: t.flag,
+  /** Stamp of its making or of a later use, to within an hour. */
+  usedAtMs: t.whole,
+});
+/** A producer or consumer of the HTTP API; see `registrations.ts`. */
+export type Registration = t.Decoded<typeof fullRegistration>;
+/** Uses were not noted at first. */
+export const registrationCodec = t.grown(fullRegistration, { fields: 6, added: [0] });
+
 /** A partition with the topic it belongs to. */
 export interface PlacedPartition {
   readonly topic: Topic;
@@ -122,6 +134,30 @@ export interface BrokerLoad {
   readonly leaders: number;
 }
 
+/** The moments of `history.ts` that are kept, within bounds of time and of size. */
+class Moments {
+  private kept: KeptMoment[] = [];
+  private characters = 0;
+
+  /** Oldest first. */
+  get list(): readonly KeptMoment[] {
+    return this.kept;
+  }
+
+  add(moment: KeptMoment): void {
+    this.kept.push(moment);
+    this.characters += moment.seen.length;
+    const oldestMs = moment.timeMs - limits.historyMs;
+    let gone = 0;
+    while (this.characters > limits.historyCharacters || this.kept[gone].timeMs < oldestMs) {
+      this.characters -= this.kept[gone].seen.length;
+      gone += 1;
+    }
+    // A reader may have the list.
+    if (gone > 0) this.kept = this.kept.slice(gone);
+  }
+}
+
 /** What numbers are given out for; see {@link MetadataState.counters}. */
 export const numbered = ["topic", "producer", "consumer", "generation", "users", "node"] as const;
 type Numbered = typeof numbered[number];
@@ -131,7 +167,7 @@ type Changing =
   | "touch"
   | "noteDeletion"
   | `set${string}`
-  | `remove${"Broker" | "Topic" | "Group"}`;
+  | `remove${"Broker" | "Topic" | "Group" | "TombstonesOf"}`;
 type ForReaders<Part> = Part extends Map<infer Key, infer Value> ? ReadonlyMap<Key, Value>
   : Part extends Set<infer Item> ? ReadonlySet<Item>
   : Part extends (infer Item)[] ? readonly Item[]
@@ -269,11 +305,19 @@ export class MetadataState {
     this.deletedTopics.delete(this.deletedTopics.keys().next().value!);
   }
 
-  setPartition(placed: PlacedPartition, partition: Partition): void {
-    const current = this.topics.get(placed.topic.name);
-    assert(current?.number === placed.topic.number, "a changed partition's topic exists");
-    const partitions = current.partitions.with(placed.partition, partition);
-    this.setTopic({ ...current, partitions });
+  /** Replaces the record of a partition that exists. */
+  setPartition(changed: Partition): void {
+    const placed = this.partitionOf(changed.groupId);
+    assert(placed !== undefined, "a changed partition's topic exists");
+    const { topic, partition } = placed;
+    this.setTopic({ ...topic, partitions: topic.partitions.with(partition, changed) });
+  }
+
+  /** The identity will delete nothing any more. */
+  removeTombstonesOf(replicaId: string): void {
+    for (const [key, tombstone] of this.tombstones) {
+      if (tombstone.replicaId === replicaId) this.tombstones.delete(key);
+    }
   }
 
   setTombstone(tombstone: Tombstone): void {
@@ -326,6 +370,11 @@ export class MetadataState {
     const partition = Number(match[2]);
     if (topic?.partitions[partition]?.groupId !== groupId) return undefined;
     return { topic, partition };
+  }
+
+  recordOf(groupId: string): Partition | undefined {
+    const placed = this.partitionOf(groupId);
+    return placed?.topic.partitions[placed.partition];
   }
 }
 

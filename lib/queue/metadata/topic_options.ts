@@ -8,7 +8,7 @@ import {
   type TopicOption,
 } from "../protocol/topic_options.ts";
 import { change } from "./command.ts";
-import type { MetadataState, MetadataView } from "./state.ts";
+import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
 import { alterTopic, createTopic } from "./topics.ts";
 
 export const createConfiguredTopic = change({
@@ -51,8 +51,7 @@ function refuseTooMany(act: string, options: readonly TopicOption[]): void {
 
 /** The last one of a name counts. */
 function setOptions(state: MetadataState, topic: string, options: readonly TopicOption[]): void {
-  const byName = new Map(options.map((option) => [option.name, option]));
-  const sorted = [...byName.keys()].sort().map((name) => byName.get(name)!);
+  const sorted = sortedValues(new Map(options.map((option) => [option.name, option])));
   if (sorted.length === 0) state.topicOptions.delete(topic);
   else state.topicOptions.set(topic, sorted);
 }

@@ -22,7 +22,6 @@ import {
   type Partition,
   type PartitionKind,
   type Topic,
-  type TopicSettings,
 } from "./state.ts";
 
 export const createTopic = change({
@@ -70,7 +69,7 @@ export const alterTopic = change({
     refusePartitionCount(act, wanted);
     refuseTooManyPartitions(act, state, wanted - present, limits.partitions);
     if (wanted > present) refuseTooFewBrokers(act, state);
-    const settings: TopicSettings = {
+    const settings = {
       retentionBytes: fields.retentionBytes ?? topic.settings.retentionBytes,
       retentionMs: fields.retentionMs ?? topic.settings.retentionMs,
     };

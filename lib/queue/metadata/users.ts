@@ -19,7 +19,7 @@ import {
   type UserRecord,
 } from "../protocol/users.ts";
 import { change } from "./command.ts";
-import type { MetadataState, MetadataView } from "./state.ts";
+import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
 
 /** The counter that rises with every change of users. */
 export const USERS = "users";
@@ -37,9 +37,7 @@ export const addUser = change({
     const act = `add user ${isValidName(name) ? name : ""}`.trimEnd();
     const refuse = (state: string) =>
       new TrilogError("invalid_argument", `Cannot ${act}: ${state}`);
-    if (!isValidName(name)) {
-      throw refuse(NAME_RULE);
-    }
+    if (!isValidName(name)) throw refuse(NAME_RULE);
     if (state.users.has(name)) throw new TrilogError("user_exists", `Cannot ${act}: it exists`);
     if (state.users.size === 0 && !grants.some(isClusterAdmin)) {
       throw refuse(
@@ -83,7 +81,7 @@ export const setGrant = change({
     const user = existingUser(state, granted ? "grant rights to" : "revoke rights of", name);
     const act = granted ? `grant rights to user ${name}` : `revoke rights of user ${name}`;
     refuseBadPattern(act, grant);
-    const others = user.grants.filter((one) => !isSame(one, grant));
+    const others = user.grants.filter((one) => keyOf(one) !== keyOf(grant));
     if (granted) {
       if (others.length >= limits.userGrants) {
         throw new TrilogError("invalid_argument", `Cannot ${act}: it has ${others.length}`);
@@ -174,12 +172,11 @@ function refuseBadPattern(act: string, { topics }: Grant): void {
   throw new TrilogError("invalid_argument", `Cannot ${act}: ${state}`);
 }
 
-function isSame(left: Grant, right: Grant): boolean {
-  return left.right === right.right && left.topics === right.topics;
+function keyOf({ right, topics }: Grant): string {
+  return `${right} ${topics}`;
 }
 
+/** Each of them once. */
 function sorted(grants: readonly Grant[]): Grant[] {
-  const unique = grants.filter((grant, at) => grants.findIndex((one) => isSame(one, grant)) === at);
-  const keyOf = ({ right, topics }: Grant) => `${right} ${topics}`;
-  return unique.sort((left, right) => keyOf(left) < keyOf(right) ? -1 : 1);
+  return sortedValues(new Map(grants.map((grant) => [keyOf(grant), grant])));
 }

@@ -4,12 +4,13 @@ import type {
   Assignments,
   BrokerMetadata,
   BrokerStatus,
+  LedPartition,
   PartitionStatus,
   TopicMetadata,
 } from "../protocol/mod.ts";
 import { isUntilDone } from "../protocol/topic_options.ts";
 import { compactionOf } from "../protocol/compaction.ts";
-import type { Leader, LedPartition } from "./heartbeats.ts";
+import type { Leader } from "./heartbeats.ts";
 import { type Broker, kindOf, type MetadataView, type Partition, type Topic } from "./state.ts";
 
 /**

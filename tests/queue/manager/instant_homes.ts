@@ -8,14 +8,10 @@ import { callOf } from "../../../lib/queue/access/delegation.ts";
 import type { HomesAccess } from "../../../lib/queue/client/homes.ts";
 import { GroupMachine } from "../../../lib/queue/groups/machine.ts";
 import { MemberKeeper } from "../../../lib/queue/groups/member_keeper.ts";
-import {
-  groupRequestMethod,
-  HOMES_TOPIC,
-  type Method,
-  type RequestOf,
-} from "../../../lib/queue/protocol/mod.ts";
+import { groupRequestMethod, HOMES_TOPIC, type Method } from "../../../lib/queue/protocol/mod.ts";
 import type { Clock } from "../../../lib/base/clock.ts";
 import type { MetadataView } from "../../../lib/queue/metadata/state.ts";
+import type { RequestBounds } from "../../../lib/queue/client/access.ts";
 
 /** The managers, as the fixture has them. */
 interface ManagersWorld {
@@ -47,20 +43,15 @@ export class InstantHomes implements HomesAccess {
     home: number,
     method: Method<unknown, Packable>,
     request: unknown,
-    { deadlineMs, signal = new AbortController().signal }: {
-      deadlineMs: number;
-      signal?: AbortSignal;
-    },
+    { deadlineMs, signal = new AbortController().signal }: RequestBounds,
   ) => {
     if (!this.fixture.state.topics.has(topic)) {
       throw new TrilogError("no_such_topic", `Cannot use topic ${HOMES_TOPIC}: there is none`);
     }
     const params = { groupId: "home", epoch: 1, ...request as object };
     const travelled = unpack(pack(method.request.encode(params)));
-    const { method: name, request: packed, asker } = groupRequestMethod.request.decode(
-      travelled,
-      method.name,
-    ) as RequestOf<typeof groupRequestMethod>;
+    const decoded = groupRequestMethod.request.decode(travelled, method.name);
+    const { method: name, request: packed, asker } = decoded;
     const call = callOf({ deadlineMs, signal } as Call, asker!, name);
     const answer = await this.of(home).keeper.answer(name, packed, call);
     return unpack(pack(answer));

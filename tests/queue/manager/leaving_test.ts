@@ -4,13 +4,12 @@ import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { drain, held, removeBroker } from "../../../lib/queue/metadata/drains.ts";
 import { skipVersions } from "../../../lib/queue/metadata/recovery_skip.ts";
-import { place } from "../../../lib/queue/metadata/moves.ts";
 import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { recover } from "../../../lib/queue/metadata/recoveries.ts";
 import { numbered } from "../../../lib/queue/metadata/state.ts";
 import { addUser, usersVersion } from "../../../lib/queue/metadata/users.ts";
 import { assignmentsView } from "../../../lib/queue/metadata/views.ts";
-import { type Cluster, clusterOf, said, verifiersOf } from "../metadata/fixture.ts";
+import { type Cluster, clusterOf, root, said } from "../metadata/fixture.ts";
 import { codeOf } from "../../refusals.ts";
 
 /** Three brokers with `t/0`, whose voters were reported, and more brokers. */
@@ -67,9 +66,7 @@ Deno.test("a partition is not moved to a broker that cannot make a replica", () 
   const cluster = reported(5);
   cluster.declareDead("r-b4");
   cluster.run(drain, { broker: "b5", draining: true });
-  const moveTo = (...brokers: string[]) => {
-    cluster.run(place, { topic: "t", partition: 0, brokers });
-  };
+  const moveTo = (...brokers: string[]) => cluster.move("t", ...brokers);
   const { version } = cluster.machine.state;
   assertEquals(codeOf(() => moveTo("b1", "b2", "b4")), "unavailable", "dead");
   assertEquals(codeOf(() => moveTo("b1", "b2", "b5")), "unavailable", "drained");
@@ -169,7 +166,7 @@ Deno.test("an old replica is retired when the new epoch has settled, and reports
   cluster.run(recover, { ...wish, survivor: "r-b1" });
   const { groupId, replicas, placedVersion } = cluster.partition("t");
   const said = { groupId, leader: "r-b1", membershipIndex: 9, startOffset: 0, endOffset: 0 };
-  const [old] = [{ ...said, epoch: 1, term: 99, voters: ["r-b1", "r-b2", "r-b3"] }];
+  const old = { ...said, epoch: 1, term: 99, voters: ["r-b1", "r-b2", "r-b3"] };
   cluster.report({ partitions: [old] });
   assertEquals(cluster.partition("t").voters, []);
   cluster.report({ partitions: [{ ...said, epoch: 2, term: 8, voters: replicas }] });
@@ -194,11 +191,7 @@ Deno.test("a recovered manager that never heard of a topic or a user gives no nu
   const cluster = clusterOf(3);
   const lost = clusterOf(3);
   lost.createTopic("lost");
-  lost.run(addUser, {
-    user: "lost",
-    verifiers: verifiersOf(1),
-    grants: [{ right: "admin", topics: "*" }],
-  });
+  lost.run(addUser, { ...root, user: "lost" });
   cluster.run(skipVersions, { purposes: numbered });
   cluster.createTopic("t");
   assertNotEquals(cluster.partition("t").groupId, lost.partition("lost").groupId);

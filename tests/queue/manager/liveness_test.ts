@@ -62,11 +62,7 @@ Deno.test("a name is taken while its broker was heard within two intervals", () 
   for (const heard of [true, false]) {
     const liveness = new Liveness(settings);
     if (heard) liveness.heard("a", 0);
-    assertEquals(
-      liveness.takeoverInMs("a", true, 0),
-      2 * second,
-      "a new leader has not heard it yet",
-    );
+    assertEquals(liveness.takeoverInMs("a", true, 0), 2 * second, "also if it was not heard yet");
     assertEquals(liveness.takeoverInMs("a", true, 2 * second - 1), 1);
     assertEquals(liveness.takeoverInMs("a", true, 2 * second), 0);
     assertEquals(liveness.takeoverInMs("a", false, 2 * second), 58_000, "elsewhere it may live");
@@ -132,7 +128,7 @@ Deno.test("the leader looks often also where brokers beat seldom, so that a star
 });
 
 Deno.test("a broker that stays silent is declared dead although no leadership lasts as long", () => {
-  let counted = new Map<string, number>();
+  const counted = new Map<string, number>();
   const lives = [{ replicaId: "a", alive: true }, { replicaId: "b", alive: true }];
   let nowMs = 0;
   let deadAtMs: number | null = null;
@@ -147,10 +143,7 @@ Deno.test("a broker that stays silent is declared dead although no leadership la
         deadAtMs ??= nowMs;
       }
       const stored = liveness.toStore(lives, nowMs, counted);
-      counted = new Map([
-        ...counted,
-        ...stored.map((one) => [one.replicaId, one.silentMs] as const),
-      ]);
+      for (const { replicaId, silentMs } of stored) counted.set(replicaId, silentMs);
     }
   }
   assert(deadAtMs !== null && deadAtMs >= 55 * second && deadAtMs <= 90 * second, `${deadAtMs}`);

@@ -9,7 +9,6 @@ import {
   type ClusterStatus,
   clusterStatusMethod,
   createTopicMethod,
-  type HeartbeatBrokerAnswer,
   heartbeatBrokerMethod,
   type HeartbeatBrokerRequest,
   type Method,
@@ -141,16 +140,10 @@ export class Managers {
   }
 
   async register(...ids: string[]): Promise<void> {
-    for (const id of ids) {
-      const identity = { id, replicaId: `r-${id}`, address: `${id}:9101`, rack: "", server: "" };
-      await this.ask(registerBrokerMethod, { ...identity, clusterId: null });
-    }
+    for (const id of ids) await this.ask(registerBrokerMethod, registration(id));
   }
 
-  heartbeat(
-    id: string,
-    more: Partial<HeartbeatBrokerRequest> = {},
-  ): Promise<HeartbeatBrokerAnswer> {
+  heartbeat(id: string, more: Partial<HeartbeatBrokerRequest> = {}) {
     return this.ask(heartbeatBrokerMethod, beat(id, more));
   }
 
@@ -275,6 +268,10 @@ export class Managers {
       })),
     };
   }
+}
+
+export function registration(id: string, replicaId = `r-${id}`) {
+  return { id, replicaId, address: `${id}:9101`, rack: "", server: "", clusterId: null };
 }
 
 export function beat(

@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { Heartbeats } from "../../../lib/queue/metadata/heartbeats.ts";
 import {
@@ -17,17 +17,10 @@ import {
 import { rejectsWith } from "../../refusals.ts";
 import { replaced } from "../../surroundings.ts";
 import { led, unlimited } from "../metadata/fixture.ts";
-import { beat, Managers, managersWith, second } from "./manager_fixture.ts";
+import { beat, Managers, managersWith, registration, second } from "./manager_fixture.ts";
 
 /** Broker b1 under a new identity. */
-const wiped = {
-  id: "b1",
-  replicaId: "r-new",
-  address: "b1:9101",
-  rack: "",
-  server: "",
-  clusterId: null,
-};
+const wiped = registration("b1", "r-new");
 const everything = { topics: null, consistency: "linearizable" } as const;
 
 Deno.test("every manager answers metadata, once the leader has named the cluster", async () => {
@@ -196,16 +189,13 @@ Deno.test("at another address a new identity waits for a long silence, dead or n
   using managers = await managersWith(3);
   const elsewhere = { ...wiped, address: "h:9" };
   await managers.pass(15 * second);
-  const refused = await rejectsWith(
-    "unavailable",
-    () => managers.ask(registerBrokerMethod, elsewhere),
-  );
-  assertStringIncludes(refused.message, "replaced after 60 s of silence");
+  const register = () => managers.ask(registerBrokerMethod, elsewhere);
+  await rejectsWith("unavailable", register, "replaced after 60 s of silence");
   await managers.heartbeat("b1");
   await managers.pass(59 * second);
-  await rejectsWith("unavailable", () => managers.ask(registerBrokerMethod, elsewhere));
+  await rejectsWith("unavailable", register);
   await managers.pass(2 * second);
-  await managers.ask(registerBrokerMethod, elsewhere);
+  await register();
 });
 
 Deno.test("a reported leader is in every manager's metadata, and sizes in the leader's status", async () => {
@@ -257,10 +247,8 @@ Deno.test("attack 10: partitions beyond the cluster's limit are refused, and new
   await rejectsWith("too_many_partitions", () => managers.ask(createTopicMethod, topic));
   await managers.createTopic("small", "m2", 1);
   const alter = { requestId: "a", name: "small", retentionBytes: null, retentionMs: null };
-  await rejectsWith(
-    "too_many_partitions",
-    () => managers.ask(alterTopicMethod, { ...alter, partitions: size }, "m3"),
-  );
+  const grow = () => managers.ask(alterTopicMethod, { ...alter, partitions: size }, "m3");
+  await rejectsWith("too_many_partitions", grow);
   const { assignments } = await managers.heartbeat("b1");
   const known = { assignmentVersion: assignments!.version, maxWaitMs: 30 * second };
   const news = managers.call(heartbeatBrokerMethod, beat("b1", known));
@@ -339,19 +327,9 @@ Deno.test("no request about topics makes, changes or deletes the homes of groups
   const kept = { retentionBytes: 1_000_000, retentionMs: null };
   const named = { requestId: "r", name: HOMES_TOPIC };
   const request = { ...named, ...kept, partitions: 1, settings: unlimited, options: [] };
-  for (
-    const method of [
-      createTopicMethod,
-      createConfiguredTopicMethod,
-      alterTopicMethod,
-      configureTopicMethod,
-      deleteTopicMethod,
-    ]
-  ) {
-    const refusal = await rejectsWith(
-      "invalid_topic",
-      () => managers.ask(method as typeof deleteTopicMethod, request),
-    );
-    assertStringIncludes(refusal.message, "it belongs to the cluster itself");
+  const making = [createTopicMethod, createConfiguredTopicMethod];
+  for (const method of [...making, alterTopicMethod, configureTopicMethod, deleteTopicMethod]) {
+    const ask = () => managers.ask(method as typeof deleteTopicMethod, request);
+    await rejectsWith("invalid_topic", ask, "it belongs to the cluster itself");
   }
 });

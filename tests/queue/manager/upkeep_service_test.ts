@@ -1,7 +1,6 @@
 /** The leading manager looks after dead brokers and the load, on virtual time. */
 
-import { assertEquals, assertRejects } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { assertEquals } from "@std/assert";
 import {
   drainBrokerMethod,
   rebalanceMethod,
@@ -9,6 +8,7 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { type Managers, managersWith, second } from "./manager_fixture.ts";
 import { rejectsWith } from "../../refusals.ts";
+import { led } from "../metadata/fixture.ts";
 
 const REPLACE_AFTER_MS = 60 * second;
 const upkeep = { replaceAfterMs: REPLACE_AFTER_MS, rebalancing: "off" } as const;
@@ -18,17 +18,11 @@ async function passWith(managers: Managers, durationMs: number, ...alive: string
   for (let passedMs = 0; passedMs < durationMs; passedMs += second) {
     const { partitions, version } = await managers.status();
     for (const id of alive) {
-      const led = partitions.filter(({ replicas }) => replicas[0] === `r-${id}`).map((found) => ({
-        groupId: found.groupId,
-        epoch: found.epoch,
-        term: found.leaderTerm + 1,
-        membershipIndex: version,
-        voters: found.replicas,
-        startOffset: 0,
-        endOffset: 0,
-        sizeBytes: 0,
-      }));
-      await managers.heartbeat(id, { led, assignmentVersion: version });
+      const reports = partitions.filter(({ replicas }) => replicas[0] === `r-${id}`)
+        .map(({ groupId, leaderTerm, replicas: voters }) =>
+          led({ groupId, term: leaderTerm + 1, membershipIndex: version, voters, sizeBytes: 0 })
+        );
+      await managers.heartbeat(id, { led: reports, assignmentVersion: version });
     }
     await managers.pass(second);
   }
@@ -91,8 +85,8 @@ Deno.test("only the leader rebalances; any manager takes a wish to drain or to r
   await managers.createTopic("logs", "m1", 5);
   const all = ["b1", "b2", "b3", "b4", "b5"];
   await passWith(managers, 2 * second, ...all);
-  const refusal = await assertRejects(() => managers.ask(rebalanceMethod, null, "m2"), TrilogError);
-  assertEquals([refusal.code, refusal.leader], ["not_leader", "m1:9001"]);
+  const refusal = await rejectsWith("not_leader", () => managers.ask(rebalanceMethod, null, "m2"));
+  assertEquals(refusal.leader, "m1:9001");
   const drain = { requestId: "drain", broker: "b5", draining: true };
   await managers.ask(drainBrokerMethod, drain, "m3");
   await passWith(managers, 10 * second, ...all);

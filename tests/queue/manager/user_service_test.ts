@@ -30,8 +30,7 @@ import { limits } from "../../../lib/base/limits.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { Access, nameOf } from "../../../lib/queue/access/access.ts";
 import { Gate } from "../../../lib/queue/manager/gate.ts";
-import type { Leadership } from "../../../lib/queue/manager/leadership.ts";
-import { MOST_OF_USER } from "../../../lib/queue/manager/request_shares.ts";
+import { type Leadership, MOST_OF_USER } from "../../../lib/queue/manager/leadership.ts";
 import { UserService } from "../../../lib/queue/manager/user_service.ts";
 import { initialise } from "../../../lib/queue/metadata/brokers.ts";
 import { encodeCommand } from "../../../lib/queue/metadata/command.ts";
@@ -46,6 +45,8 @@ import type { Clock } from "../../../lib/base/clock.ts";
 
 const consistency = "linearizable";
 const administers: Grant = { right: "admin", topics: "*" };
+const producesLogs: Grant = { right: "produce", topics: "logs-*" };
+const removal = { action: "remove", name: "m3", address: null, replaces: null } as const;
 const producer = { requestId: "p", kind: "producer", topic: "logs-web", partition: null } as const;
 
 /** Managers with three brokers, the administrator root, and alice, who may produce to logs-*. */
@@ -53,11 +54,8 @@ async function world(): Promise<Managers> {
   const managers = await managersOfGroups();
   managers.principal = { kind: "client" };
   await managers.createTopic("logs-web");
-  const users: [string, Grant][] = [["root", administers], [
-    "alice",
-    { right: "produce", topics: "logs-*" },
-  ]];
-  for (const [user, grant] of users) {
+  const grants: Record<string, Grant> = { root: administers, alice: producesLogs };
+  for (const [user, grant] of Object.entries(grants)) {
     const request = { requestId: `add-${user}`, user, verifiers: verifiersOf(1) };
     await managers.ask(addUserMethod, { ...request, grants: [grant] });
   }
@@ -74,52 +72,43 @@ async function refusal<Request, Answer>(
   return error.code;
 }
 
-/** The service of users of a manager whose replica is as `leadership` says. */
+function newTopic(name: string, requestId: string) {
+  return { requestId, name, partitions: 1, settings: unlimited };
+}
+
+function newPassword(user: string, requestId: string, byte: number) {
+  return { requestId, user, verifiers: verifiersOf(byte) };
+}
+
+/** The service of users of a manager whose replica is as the `fake` leadership says. */
 function userService(
   clock: Clock,
   access: Access,
-  leadership: object,
+  fake: object,
   machine = new MetadataMachine(),
 ): UserService {
-  const context = {
-    machine,
-    clock,
-    access,
-    logger: silentLogger,
-    leadership: leadership as Leadership,
-  };
+  const context = { machine, clock, access, logger: silentLogger, leadership: fake as Leadership };
   const gate = new Gate({ ...context, maxPartitions: 1 });
   return new UserService({ ...context, gate, rpc: { handle: () => {} } });
 }
 
 Deno.test("any manager refuses what a user has no right for, and notes it", async () => {
   using managers = await world();
-  const topic = { requestId: "r1", name: "logs-new", partitions: 1, settings: unlimited };
+  const topic = newTopic("logs-new", "r1");
   const drain = { requestId: "r2", broker: "b1", draining: true };
   const reset = { requestId: "r3", group: "g", topic: "logs-web" };
   managers.principal = { kind: "user", name: "alice" };
-  assertEquals(
-    [
-      await refusal(managers, createTopicMethod, topic),
-      await refusal(managers, drainBrokerMethod, drain),
-      await refusal(managers, reserveGenerationMethod, reset),
-      await refusal(managers, listUsersMethod, { consistency }),
-      await refusal(managers, userDirectoryMethod, { knownVersion: 0, maxWaitMs: 0 }),
-      await refusal(managers, removeUserMethod, { requestId: "r4", user: "root" }),
-      await refusal(managers, setPasswordMethod, {
-        requestId: "r5",
-        user: "root",
-        verifiers: verifiersOf(3),
-      }),
-    ],
-    Array(7).fill("not_authorized"),
-  );
+  assertEquals([
+    await refusal(managers, createTopicMethod, topic),
+    await refusal(managers, drainBrokerMethod, drain),
+    await refusal(managers, reserveGenerationMethod, reset),
+    await refusal(managers, listUsersMethod, { consistency }),
+    await refusal(managers, userDirectoryMethod, { knownVersion: 0, maxWaitMs: 0 }),
+    await refusal(managers, removeUserMethod, { requestId: "r4", user: "root" }),
+    await refusal(managers, setPasswordMethod, newPassword("root", "r5", 3)),
+  ], Array(7).fill("not_authorized"));
   assertEquals((await managers.ask(registerMethod, producer)).id, 1);
-  await managers.ask(setPasswordMethod, {
-    requestId: "r6",
-    user: "alice",
-    verifiers: verifiersOf(2),
-  });
+  await managers.ask(setPasswordMethod, newPassword("alice", "r6", 2));
   managers.principal = { kind: "anonymous" };
   assertEquals(await refusal(managers, createTopicMethod, topic), "unauthorized");
   await managers.pass(2 * second);
@@ -138,7 +127,6 @@ Deno.test("any manager refuses what a user has no right for, and notes it", asyn
 
 Deno.test("attack: a user without rights changes the managers", async () => {
   using managers = await world();
-  const removal = { action: "remove", name: "m3", address: null, replaces: null } as const;
   const request = { requestId: "r1", deadlineMs: second, ...removal };
   managers.principal = { kind: "user", name: "alice" };
   assertEquals(await refusal(managers, changeManagersMethod, request), "not_authorized");
@@ -222,12 +210,7 @@ Deno.test("attack: managers without a majority forget the first user, the last c
 
 Deno.test("attack: names of a mebibyte fill the audit log", async () => {
   using managers = await world();
-  const topic = {
-    requestId: "t",
-    name: "\u{1f600}".repeat(500_000),
-    partitions: 1,
-    settings: unlimited,
-  };
+  const topic = newTopic("\u{1f600}".repeat(500_000), "t");
   for (const [name, code] of [["alice", "not_authorized"], ["root", "invalid_topic"]]) {
     managers.principal = { kind: "user", name };
     assertEquals(await refusal(managers, createTopicMethod, topic), code);
@@ -256,8 +239,7 @@ Deno.test("attack: a user that changes its password until the managers remember 
   using managers = await world();
   const change = (at: number, user: string) => {
     managers.principal = { kind: "user", name: user };
-    const request = { requestId: `${user}-${at}`, user, verifiers: verifiersOf(at % 200) };
-    return managers.call(setPasswordMethod, request);
+    return managers.call(setPasswordMethod, newPassword(user, `${user}-${at}`, at % 200));
   };
   for (let at = 0; at < MOST_OF_USER; at += 1) await change(at, "alice");
   await rejectsWith("overloaded", () => change(-1, "alice"));
@@ -316,23 +298,18 @@ Deno.test("attack: a manager that lags behind judges rights by what it has appli
   const consumer = { kind: "consumer", topic: "logs-web", partition: null } as const;
   const reset = { group: "empty", topic: "logs-web" };
   await managers.ask(joinGroupMethod, victim);
-  managers.principal = { kind: "user", name: "alice" };
-  const leaving = { group: "g", member: "victim" };
-  assertEquals(await refusal(managers, leaveGroupMethod, leaving), "not_authorized");
-  managers.principal = { kind: "client" };
+  const refusesAlice = async <Request>(method: Method<Request, unknown>, request: Request) => {
+    managers.principal = { kind: "user", name: "alice" };
+    assertEquals(await refusal(managers, method, request), "not_authorized");
+    managers.principal = { kind: "client" };
+  };
+  await refusesAlice(leaveGroupMethod, { group: "g", member: "victim" });
   await managers.ask(reserveGenerationMethod, { requestId: "g", ...reset });
-  managers.principal = { kind: "user", name: "alice" };
-  const deletion = { requestId: "d", group: "empty" };
-  assertEquals(await refusal(managers, deleteGroupMethod, deletion), "not_authorized");
-  managers.principal = { kind: "client" };
+  await refusesAlice(deleteGroupMethod, { requestId: "d", group: "empty" });
   const { id } = await managers.ask(registerMethod, { requestId: "c", ...consumer });
-  managers.principal = { kind: "user", name: "alice" };
-  assertEquals(await refusal(managers, retireConsumerMethod, { id }), "not_authorized");
-  managers.principal = { kind: "client" };
+  await refusesAlice(retireConsumerMethod, { id });
   const { id: next } = await managers.ask(registerMethod, { requestId: "c2", ...consumer });
-  managers.principal = { kind: "user", name: "alice" };
-  const forgetting = { requestId: "f", kind: "consumer", id: next } as const;
-  assertEquals(await refusal(managers, forgetMethod, forgetting), "not_authorized");
+  await refusesAlice(forgetMethod, { requestId: "f", kind: "consumer", id: next });
 });
 
 Deno.test("attack: a manager that was away serves users that were removed meanwhile", async () => {
@@ -347,7 +324,6 @@ Deno.test("attack: a manager that was away serves users that were removed meanwh
   await managers.ask(addUserMethod, adding("root"));
   managers.principal = { kind: "anonymous" };
   assertEquals(await refusal(managers, addUserMethod, adding("mallory")), "unauthorized");
-  const removal = { action: "remove", name: "m3", address: null, replaces: null } as const;
   const requests = [
     () => refusal(managers, addUserMethod, adding("mallory")),
     () => refusal(managers, changeManagersMethod, { ...newId(), deadlineMs: second, ...removal }),
@@ -381,12 +357,7 @@ Deno.test("a producer is registered for a topic that was just made, and a deleti
 Deno.test("a request that a server passes on is judged and noted as its client's", async () => {
   using managers = await world();
   const ask = (name: string, principal: Principal) => {
-    const request = {
-      requestId: `${name}-of-${nameOf(principal)}`,
-      name,
-      partitions: 1,
-      settings: unlimited,
-    };
+    const request = newTopic(name, `${name}-of-${nameOf(principal)}`);
     const passed = delegated(
       { request: (method, params) => managers.ask(method, params, "m2") },
       principal,
@@ -437,30 +408,20 @@ Deno.test("a broker that waits hears of a change of users at once", async () => 
   const waiting = managers.call(userDirectoryMethod, known, "m2");
   await managers.pass(second);
   const startMs = managers.clock.monotonicMs();
-  const grant = { right: "produce", topics: "logs-*" } as const;
-  await managers.ask(grantMethod, { requestId: "g", user: "alice", grant, granted: false });
+  const revoked = { user: "alice", grant: producesLogs, granted: false };
+  await managers.ask(grantMethod, { requestId: "g", ...revoked });
   const news = await managers.clock.settle(waiting);
   assertEquals(news.users?.[0].grants, []);
   assertEquals(managers.clock.monotonicMs() - startMs < second, true);
 });
 
 Deno.test("whoami names the user and the rights, and whether the cluster has users", async () => {
-  const open = await managersWith(0);
+  using open = await managersWith(0);
   open.principal = { kind: "anonymous" };
-  assertEquals(await open.ask(whoamiMethod, { consistency }), {
-    kind: "anonymous",
-    user: null,
-    grants: [],
-    required: false,
-  });
-  open.stop();
+  const anybody = { kind: "anonymous", user: null, grants: [], required: false } as const;
+  assertEquals(await open.ask(whoamiMethod, { consistency }), anybody);
   using managers = await world();
   managers.principal = { kind: "user", name: "alice" };
-  const grants = [{ right: "produce", topics: "logs-*" }] as const;
-  assertEquals(await managers.ask(whoamiMethod, { consistency }), {
-    kind: "user",
-    user: "alice",
-    grants,
-    required: true,
-  });
+  const alice = { kind: "user", user: "alice", grants: [producesLogs], required: true } as const;
+  assertEquals(await managers.ask(whoamiMethod, { consistency }), alice);
 });

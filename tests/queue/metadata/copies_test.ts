@@ -23,10 +23,8 @@ function empty(cluster: Cluster, broker: string): void {
 
 /** The partition's leader reports these voters. */
 function settle(cluster: Cluster, voters: readonly string[]): void {
-  const { groupId, epoch, membershipIndex } = cluster.partition("t");
-  const offsets = { startOffset: 0, endOffset: 0 };
-  const led = { groupId, epoch, leader: voters[0], term: 1, ...offsets };
-  cluster.report({ partitions: [{ ...led, membershipIndex: membershipIndex + 1, voters }] });
+  const membershipIndex = cluster.partition("t").membershipIndex + 1;
+  cluster.report({ partitions: [said({ leader: voters[0], term: 1, membershipIndex, voters })] });
 }
 
 /** Carries out what the upkeep plans; gives the replicas then. */

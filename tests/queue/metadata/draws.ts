@@ -39,37 +39,22 @@ export const draws: readonly Draw[] = [
       ? `r-${id}`
       : `r-${random.pick(brokerIds)}-${random.below(4)}`;
     const server = random.chance(0.2) ? random.pick(brokerIds) : "";
-    return [registerBroker, {
-      id,
-      replicaId,
-      address: `${id}:${random.below(2)}`,
-      rack: "",
-      server,
-    }];
+    const address = `${id}:${random.below(2)}`;
+    return [registerBroker, { id, replicaId, address, rack: "", server }];
   },
   (random, state) => {
     const id = random.pick(brokerIds);
     const replicaId = `r-${id}-${random.below(4)}`;
     const silent = random.chance(0.8) ? state.brokers.get(id)?.replicaId ?? "r" : "r-other";
     const term = random.chance(0.9) ? 1 : 2;
-    return [replaceBroker, {
-      id,
-      replicaId,
-      address: `${id}:0`,
-      rack: "",
-      server: "",
-      silent,
-      term,
-    }];
+    const broker = { id, replicaId, address: `${id}:0`, rack: "", server: "" };
+    return [replaceBroker, { ...broker, silent, term }];
   },
   (random, state) => {
     const some = replicaIds(random, state);
     const cut = random.below(some.length + 1);
-    return [declare, {
-      term: random.chance(0.9) ? 1 : 2,
-      dead: some.slice(0, cut),
-      alive: some.slice(cut, cut + 1),
-    }];
+    const term = random.chance(0.9) ? 1 : 2;
+    return [declare, { term, dead: some.slice(0, cut), alive: some.slice(cut, cut + 1) }];
   },
   (random) => [createTopic, {
     name: random.pick(topicNames),

@@ -14,6 +14,7 @@ import {
 import { createTopic } from "../../../lib/queue/metadata/topics.ts";
 import type { Partition } from "../../../lib/queue/metadata/state.ts";
 import type { ConsumerGroup } from "../../../lib/queue/metadata/group_records.ts";
+import { place } from "../../../lib/queue/metadata/moves.ts";
 import {
   joinGroupMethod,
   type LedPartition,
@@ -31,22 +32,14 @@ export class Cluster {
   timeMs = 1_700_000_000_000;
 
   /** Applies a command as the next entry; throws its refusal. */
-  run<Fields, Answer>(
-    command: Command<Fields, Answer>,
-    fields: Fields,
-    requestId = "",
-  ): Answer {
+  run<Fields, Answer>(command: Command<Fields, Answer>, fields: Fields, requestId = ""): Answer {
     return decodeAnswer(command, this.apply(encodeCommand(command, fields, requestId)));
   }
 
   apply(bytes: Uint8Array): Uint8Array {
-    this.index += 1;
-    return this.machine.apply(bytes, {
-      index: this.index,
-      term: 1,
-      timeMs: this.timeMs + this.index,
-      level: this.level,
-    });
+    const index = this.index += 1;
+    const { timeMs, level } = this;
+    return this.machine.apply(bytes, { index, term: 1, timeMs: timeMs + index, level });
   }
 
   initialise(): void {
@@ -69,6 +62,11 @@ export class Cluster {
   withTopic(name: string, partitions = 1): this {
     this.createTopic(name, partitions);
     return this;
+  }
+
+  /** Moves a topic's first partition. */
+  move(topic: string, ...brokers: string[]): void {
+    this.run(place, { topic, partition: 0, brokers });
   }
 
   report(fields: Partial<ReportFields>): void {

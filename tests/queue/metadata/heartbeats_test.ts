@@ -1,8 +1,8 @@
 import { assert, assertEquals } from "@std/assert";
-import { Heartbeats, type LedPartition } from "../../../lib/queue/metadata/heartbeats.ts";
-import { place } from "../../../lib/queue/metadata/moves.ts";
+import { Heartbeats } from "../../../lib/queue/metadata/heartbeats.ts";
 import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { assignmentsView } from "../../../lib/queue/metadata/views.ts";
+import type { LedPartition } from "../../../lib/queue/protocol/mod.ts";
 import { type Cluster, clusterOf, hostedReplica, led } from "./fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 
@@ -11,14 +11,12 @@ const founders = ["r-b1", "r-b2", "r-b3"];
 
 /** A broker beats: it has the newest placement and hosts what is assigned to it. */
 function beat(cluster: Cluster, heartbeats: Heartbeats, id: string, more: Partial<LedPartition>[]) {
-  const { version, replicas } = assignmentsView(cluster.machine.state, `r-${id}`);
+  const { version: assignmentVersion, replicas } = assignmentsView(
+    cluster.machine.state,
+    `r-${id}`,
+  );
   const hosted = replicas.map(({ groupId, epoch }) => hostedReplica(groupId, epoch));
-  heartbeats.heard(`r-${id}`, {
-    assignmentVersion: version,
-    led: more.map(led),
-    hosted,
-    commitMs: null,
-  });
+  heartbeats.heard(`r-${id}`, { assignmentVersion, led: more.map(led), hosted, commitMs: null });
 }
 
 /** Reports what is due, over and over, until nothing is; returns how often that was. */
@@ -50,13 +48,10 @@ Deno.test("a new leader of a partition is reported at once, and once", () => {
 Deno.test("a founding is recorded once its broker hosts the replica, also by the next manager", () => {
   const { cluster, heartbeats } = unheard();
   const founding = (id: string) => assignmentsView(cluster.machine.state, id).replicas[0].bootstrap;
-  const beatOf = (assignmentVersion: number, hosted: boolean, quarantined = false) =>
-    heartbeats.heard("r-b1", {
-      commitMs: null,
-      assignmentVersion,
-      led: [],
-      hosted: hosted ? [{ groupId, epoch: 1, quarantined, repairing: false }] : [],
-    });
+  const beatOf = (assignmentVersion: number, isHosted: boolean, quarantined = false) => {
+    const hosted = isHosted ? [{ ...hostedReplica(), quarantined }] : [];
+    heartbeats.heard("r-b1", { assignmentVersion, led: [], hosted, commitMs: null });
+  };
   const { placementVersion } = cluster.machine.state;
   // It does not host it yet, or the heartbeat was made before the placement was known.
   beatOf(placementVersion, false);
@@ -120,7 +115,7 @@ Deno.test("the former replica is retired only when all possible leaders have the
   beat(cluster, heartbeats, "b2", [{}]);
   settle(cluster, heartbeats);
   const voters = ["r-b2", "r-b3", "r-b4"];
-  cluster.run(place, { topic: "logs", partition: 0, brokers: ["b2", "b3", "b4"] });
+  cluster.move("logs", "b2", "b3", "b4");
   beat(cluster, heartbeats, "b2", [{ membershipIndex: 8, voters }]);
   settle(cluster, heartbeats);
   assertEquals(cluster.partition("logs").voters, voters);
@@ -141,10 +136,10 @@ Deno.test("a replica is not retired before a leader that has the placement has l
     settle(cluster, heartbeats);
   };
   beatAll([{}]);
-  cluster.run(place, { topic: "logs", partition: 0, brokers: ["b2", "b3", "b4"] });
+  cluster.move("logs", "b2", "b3", "b4");
   beatAll([{}]);
   // The leader takes b4 in, and the wish changes before it reports that, or never reports it.
-  cluster.run(place, { topic: "logs", partition: 0, brokers: ["b1", "b2", "b3"] });
+  cluster.move("logs", "b1", "b2", "b3");
   beatAll([]);
   assertEquals(cluster.tombstones(), [], "no leader has said that b4 is no voter");
   beatAll([{ membershipIndex: 0, voters: [] }]);
@@ -157,7 +152,7 @@ Deno.test("a replica is not retired before a leader that has the placement has l
 
 Deno.test("a tombstone stays until its broker has got it and no longer has the replica", () => {
   const { cluster, heartbeats } = unheard();
-  const hosted = [{ groupId, epoch: 1, quarantined: false, repairing: false }];
+  const hosted = [hostedReplica()];
   const before = cluster.machine.state.placementVersion;
   cluster.run(deleteTopic, { name: "logs" });
   const after = cluster.machine.state.placementVersion;
@@ -197,9 +192,8 @@ Deno.test("heartbeats after thousands of partitions were deleted do not stop the
   const topics = Array.from({ length: 10 }, (_, at) => `t${at}`);
   for (const topic of topics) cluster.createTopic(topic, 1_000);
   const { state } = cluster.machine;
-  const hosted = state.sortedTopics().flatMap(({ partitions }) =>
-    partitions.map(({ groupId }) => ({ groupId, epoch: 1, quarantined: false, repairing: false }))
-  );
+  const hosted = state.sortedTopics().flatMap(({ partitions }) => partitions)
+    .map(({ groupId }) => hostedReplica(groupId));
   for (const name of topics) cluster.run(deleteTopic, { name });
   const heartbeats = new Heartbeats();
   const assignmentVersion = state.placementVersion;

@@ -1,5 +1,5 @@
-import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
-import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
+import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import type { ErrorCode } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { declare, initialise } from "../../../lib/queue/metadata/brokers.ts";
@@ -12,7 +12,7 @@ import { throwsWith } from "../../refusals.ts";
 /** Expects a refusal with that code, and that nothing has changed by it. */
 function refuses(cluster: Cluster, code: ErrorCode, run: () => void): void {
   const before = cluster.machine.snapshot();
-  assertEquals(assertThrows(run, TrilogError).code, code);
+  throwsWith(code, run);
   assertEquals(cluster.machine.snapshot(), before);
 }
 
@@ -174,18 +174,14 @@ Deno.test("remembered requests are bounded, and none is forgotten within a minut
   }
   cluster.index += limits.requestMemoryMs;
   ask("newest");
-  assertEquals(cluster.machine.state.requests.stored().map(({ requestId }) => requestId), [
-    "newest",
-  ]);
+  const left = cluster.machine.state.requests.stored().map(({ requestId }) => requestId);
+  assertEquals(left, ["newest"]);
 });
 
 Deno.test("malformed commands are refused and change nothing", () => {
   const cluster = clusterOf(3);
-  const good = unpack(encodeCommand(createTopic, {
-    name: "logs",
-    partitions: 1,
-    settings: unlimited,
-  })) as Packable[];
+  const fields = { name: "logs", partitions: 1, settings: unlimited };
+  const good = unpack(encodeCommand(createTopic, fields)) as Packable[];
   const before = cluster.machine.snapshot();
   const bad: Uint8Array[] = [
     new Uint8Array(0),

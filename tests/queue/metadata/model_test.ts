@@ -45,22 +45,16 @@ function checkState(state: MetadataView): void {
     assertEquals(
       state.loadOf(id, "messages"),
       { replicas, leaders },
-      "loads are those of the placements",
+      "loads follow the placements",
     );
   }
-  for (
-    const { topic, topicNumber } of [
-      ...state.producers.values(),
-      ...state.consumers.values(),
-    ]
-  ) {
+  for (const { topic, topicNumber } of [...state.producers.values(), ...state.consumers.values()]) {
     assertEquals(state.topics.get(topic)?.number, topicNumber, "registrations go with their topic");
   }
   for (const id of state.removed) assert(!current.has(id), "the removed stay out");
   for (const id of state.draining) assert(state.brokers.has(id), "only brokers are drained");
   for (const { groupId, epoch } of state.recoveries.values()) {
-    const { topic, partition } = state.partitionOf(groupId)!;
-    assertEquals(topic.partitions[partition].epoch, epoch, "the last recovery is remembered");
+    assertEquals(state.recordOf(groupId)?.epoch, epoch, "the last recovery is remembered");
   }
   for (const tombstone of state.tombstones.values()) {
     assert(current.has(tombstone.replicaId), "a tombstone has a broker that obeys it");
@@ -97,13 +91,9 @@ function look(state: MetadataView): Snapshot {
   const placed = topics.map(({ name, settings, partitions }) => [
     name,
     settings,
-    partitions.map((
-      { groupId, epoch, replicas, founders },
-    ) => [groupId, epoch, replicas, founders]),
+    partitions.map((one) => [one.groupId, one.epoch, one.replicas, one.founders]),
   ]);
-  const brokers = state.sortedBrokers().map((
-    { id, replicaId, address },
-  ) => [id, replicaId, address]);
+  const brokers = state.sortedBrokers().map((one) => [one.id, one.replicaId, one.address]);
   return {
     version: state.version,
     placementVersion: state.placementVersion,

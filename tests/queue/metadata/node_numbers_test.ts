@@ -1,7 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { numberNodes } from "../../../lib/queue/metadata/brokers.ts";
 import { removeBroker } from "../../../lib/queue/metadata/drains.ts";
-import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { clusterOf } from "./fixture.ts";
 
 Deno.test("a broker's name has one number for good, also after its removal and a restart", () => {
@@ -12,7 +11,5 @@ Deno.test("a broker's name has one number for good, also after its removal and a
   cluster.run(removeBroker, { broker: "b1" });
   cluster.register("b0");
   assertEquals(numbers(), "b0=3 b1=1 b2=2");
-  const restored = new MetadataMachine();
-  restored.restore(cluster.machine.snapshot());
-  assertEquals(restored.state.nodeNumbers, cluster.machine.state.nodeNumbers);
+  assertEquals(cluster.restored().state.nodeNumbers, cluster.machine.state.nodeNumbers);
 });

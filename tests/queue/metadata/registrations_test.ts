@@ -138,8 +138,7 @@ Deno.test("a snapshot brings registrations back, and one from before there were 
   cluster.run(retireConsumer, { id });
   const restored = cluster.restored();
   assertEquals(restored.state.producers, cluster.machine.state.producers);
-  assertEquals([...restored.state.consumers.values()], [
-    ...cluster.machine.state.consumers.values(),
-  ]);
+  const consumersOf = ({ state }: typeof restored) => [...state.consumers.values()];
+  assertEquals(consumersOf(restored), consumersOf(cluster.machine));
   assertEquals(restored.snapshot(), cluster.machine.snapshot());
 });

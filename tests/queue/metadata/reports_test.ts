@@ -1,5 +1,5 @@
-import { assertEquals, assertThrows } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { assertEquals } from "@std/assert";
+import type { ErrorCode } from "../../../lib/base/errors.ts";
 import { place } from "../../../lib/queue/metadata/moves.ts";
 import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf, said } from "./fixture.ts";
@@ -78,7 +78,7 @@ Deno.test("a wiped broker's identity needs no tombstone, its disk is gone", () =
 function withMove(): Cluster {
   const cluster = clusterOf(4).withTopic("logs");
   cluster.report({ partitions: [said({ leader: "r-b2" })] });
-  cluster.run(place, { topic: "logs", partition: 0, brokers: ["b2", "b3", "b4"] });
+  cluster.move("logs", "b2", "b3", "b4");
   return cluster;
 }
 
@@ -116,7 +116,7 @@ Deno.test("a replica that is being deleted is not wanted again until it is gone"
 Deno.test("a move names three different, known brokers and an existing partition", () => {
   const cluster = clusterOf(3).withTopic("logs");
   const all = ["b1", "b2", "b3"];
-  const cases: [string, number, string[], string][] = [
+  const cases: [string, number, string[], ErrorCode][] = [
     ["none", 0, all, "no_such_topic"],
     ["logs", 1, all, "no_such_partition"],
     ["logs", 0, ["b1", "b2"], "invalid_argument"],
@@ -124,8 +124,7 @@ Deno.test("a move names three different, known brokers and an existing partition
     ["logs", 0, ["b1", "b2", "b9"], "no_such_broker"],
   ];
   for (const [topic, partition, brokers, code] of cases) {
-    const run = () => cluster.run(place, { topic, partition, brokers });
-    assertEquals(assertThrows(run, TrilogError).code, code);
+    throwsWith(code, () => cluster.run(place, { topic, partition, brokers }));
   }
 });
 

@@ -106,11 +106,8 @@ class Operator {
     if (draw < 0.45) {
       await this.change(name, true, this.world.createTopic(name, 2, requestId, 4_000));
     } else if (draw < 0.65) {
-      await this.change(
-        name,
-        false,
-        managers.request(deleteTopicMethod, { requestId, name }, 4_000),
-      );
+      const deleted = managers.request(deleteTopicMethod, { requestId, name }, 4_000);
+      await this.change(name, false, deleted);
     } else if (draw < 0.75) {
       const drain = { requestId, broker: brokers[0], draining: random.chance(0.4) };
       await count(managers.request(drainBrokerMethod, drain, 4_000));
@@ -165,8 +162,7 @@ function watchDeletions({ scheduler, deployment }: VirtualCluster): () => number
       hosting.delete = (hosted) => {
         deletions += 1;
         const { groupId } = hosted.notes;
-        const placed = deployment.metadata?.partitionOf(groupId);
-        const { replicas = [], voters = [] } = placed?.topic.partitions[placed.partition] ?? {};
+        const { replicas = [], voters = [] } = deployment.metadata?.recordOf(groupId) ?? {};
         if ([...replicas, ...voters].includes(lastReplicaId!)) wrong.push(`${name}: ${groupId}`);
         remove(hosted);
       };

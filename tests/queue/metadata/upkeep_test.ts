@@ -9,7 +9,7 @@ import { serverOf } from "../../../lib/queue/metadata/placement.ts";
 import type { Partition, PartitionKind } from "../../../lib/queue/metadata/state.ts";
 import { onTheirWay, planUpkeep, type UpkeepWish } from "../../../lib/queue/metadata/upkeep.ts";
 import { HOMES, HOMES_TOPIC } from "../../../lib/queue/protocol/work.ts";
-import { type Cluster, clusterOf } from "./fixture.ts";
+import { type Cluster, clusterOf, said } from "./fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 
 const off: UpkeepWish = { givenUp: () => false, rebalancing: "off", atOnce: 4 };
@@ -22,18 +22,11 @@ function partitions(cluster: Cluster): Partition[] {
 
 /** Has every partition's leader make the wanted replicas its voters. */
 function settle(cluster: Cluster): void {
-  cluster.report({
-    partitions: partitions(cluster).map((partition) => ({
-      groupId: partition.groupId,
-      epoch: partition.epoch,
-      leader: partition.replicas[0],
-      term: partition.leaderTerm + 1,
-      membershipIndex: partition.membershipIndex + 1,
-      voters: partition.replicas,
-      startOffset: 0,
-      endOffset: 0,
-    })),
+  const reports = partitions(cluster).map(({ groupId, replicas: voters, ...known }) => {
+    const next = { term: known.leaderTerm + 1, membershipIndex: known.membershipIndex + 1 };
+    return said({ groupId, leader: voters[0], voters, ...next });
   });
+  cluster.report({ partitions: reports });
 }
 
 /** A settled cluster of brokers b1 to bN with one topic. */
@@ -150,10 +143,8 @@ Deno.test("a replica is put where its former broker has nothing left to delete",
   const cluster = settled(4, 1);
   const [{ groupId, replicas, placedVersion }] = partitions(cluster);
   const free = ["r-b1", "r-b2", "r-b3", "r-b4"].find((id) => !replicas.includes(id))!;
-  cluster.run(rearrange, {
-    term: 1,
-    moves: [{ groupId, placedVersion, replicas: [free, replicas[0], replicas[1]] }],
-  });
+  const moved = { groupId, placedVersion, replicas: [free, replicas[0], replicas[1]] };
+  cluster.run(rearrange, { term: 1, moves: [moved] });
   settle(cluster);
   const retirement = { epoch: 1, placedVersion: partitions(cluster)[0].placedVersion };
   cluster.report({ retired: [{ groupId, replicaId: replicas[2], ...retirement }] });
@@ -219,10 +210,8 @@ Deno.test("a plan of another term, or for another placement, changes nothing", (
   const before = cluster.machine.snapshot();
   cluster.run(rearrange, { term: 2, moves });
   assertEquals(cluster.machine.snapshot(), before);
-  cluster.run(rearrange, {
-    term: 1,
-    moves: moves.map((move) => ({ ...move, placedVersion: move.placedVersion + 1 })),
-  });
+  const later = moves.map((move) => ({ ...move, placedVersion: move.placedVersion + 1 }));
+  cluster.run(rearrange, { term: 1, moves: later });
   assertEquals(cluster.machine.snapshot(), before);
 });
 
@@ -261,8 +250,7 @@ Deno.test("whatever happens to brokers, upkeep comes to an end with even loads a
         drained.add(id);
       }
       settle(cluster);
-      if (random.chance(0.5)) continue;
-      carryOut(cluster, auto);
+      if (!random.chance(0.5)) carryOut(cluster, auto);
     }
     carryOut(cluster, auto);
     for (const { replicas } of partitions(cluster)) assertEquals(new Set(replicas).size, 3);
@@ -287,10 +275,7 @@ Deno.test("thousands of partitions are planned and drained without stopping the 
   settle(cluster);
   cluster.register("b5");
   const startMs = processorMs();
-  assertEquals(
-    planUpkeep(cluster.machine.state, { ...all, atOnce: Infinity }).length > 2_000,
-    true,
-  );
+  assert(planUpkeep(cluster.machine.state, { ...all, atOnce: Infinity }).length > 2_000);
   cluster.run(drain, { broker: "b1", draining: true });
   // Both took ten seconds when each move looked at all partitions.
   assert(processorMs() - startMs < 2_000, `${Math.round(processorMs() - startMs)} ms`);

@@ -56,10 +56,8 @@ Deno.test("rights are given once, taken exactly, and named by a topic or a begin
   change("produce", "logs-*", true);
   change("consume", "logs", true);
   const grants = () => cluster.machine.state.users.get("alice")!.grants.slice(1);
-  assertEquals(grants(), [{ right: "consume", topics: "logs" }, {
-    right: "produce",
-    topics: "logs-*",
-  }]);
+  const granted = grants().map(({ right, topics }) => `${right} ${topics}`);
+  assertEquals(granted, ["consume logs", "produce logs-*"]);
   const lacks = "Cannot revoke rights of user alice: it has no right produce for logs";
   refuses("invalid_argument", () => change("produce", "logs", false), lacks);
   change("produce", "logs-*", false);

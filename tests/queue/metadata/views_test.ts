@@ -1,7 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { heartbeatBrokerMethod, metadataMethod } from "../../../lib/queue/protocol/mod.ts";
 import { Heartbeats } from "../../../lib/queue/metadata/heartbeats.ts";
-import { place } from "../../../lib/queue/metadata/moves.ts";
 import type { MetadataView } from "../../../lib/queue/metadata/state.ts";
 import { deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import {
@@ -41,7 +40,7 @@ Deno.test("a founder gets the order to found, a retired one that is wanted again
   const founding = () => assignmentsView(cluster.machine.state, "r-b1").replicas[0]?.bootstrap;
   assertEquals(founding(), true);
   const away = ["r-b2", "r-b3", "r-b4"];
-  cluster.run(place, { topic: "logs", partition: 0, brokers: ["b2", "b3", "b4"] });
+  cluster.move("logs", "b2", "b3", "b4");
   assertEquals(founding(), true, "it may still have to found, to vote for the way out");
   const { placedVersion } = cluster.partition("logs");
   cluster.report({
@@ -51,13 +50,13 @@ Deno.test("a founder gets the order to found, a retired one that is wanted again
   assertEquals(founding(), undefined);
   const { placementVersion: version } = cluster.machine.state;
   cluster.report({ buried: [{ groupId, replicaId: "r-b1", version }] });
-  cluster.run(place, { topic: "logs", partition: 0, brokers: ["b1", "b2", "b3"] });
+  cluster.move("logs", "b1", "b2", "b3");
   assertEquals(founding(), false);
 });
 
 Deno.test("a joining broker gets the founders' membership but does not found", () => {
   const cluster = clusterOf(4).withTopic("logs");
-  cluster.run(place, { topic: "logs", partition: 0, brokers: ["b2", "b3", "b4"] });
+  cluster.move("logs", "b2", "b3", "b4");
   const [assigned] = assignmentsView(cluster.machine.state, "r-b4").replicas;
   assertEquals([assigned.bootstrap, [...assigned.founders].sort()], [false, voters]);
 });
