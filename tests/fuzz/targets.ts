@@ -168,7 +168,6 @@ export const targets: readonly Target[] = [
   ofBytes("kv question", new Uint8Array(0), kvApp.decodeQuestion),
   ofBytes("kv answer", new Uint8Array(0), kvApp.decodeAnswer),
   ofBytes("partition command", new Uint8Array(0), partition.decodeCommand),
-  ofBytes("partition question", new Uint8Array(0), partition.decodeQuestion),
   ofBytes("record batch", batch, (bytes) => {
     validateBatch(bytes);
     return [...recordsOf(bytes)];

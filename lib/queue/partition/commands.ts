@@ -30,17 +30,23 @@ const endedTransaction = t.record({
   commit: t.flag,
 });
 
-/** The fields of each command. */
-const shapes = {
+const SECOND_LEVEL = 2;
+
+/** `code` is in stored logs: never reuse one. Before the level `since` the command is unknown. */
+function form<T extends object>(code: number, fields: t.Fields<T>, since: number = FIRST_LEVEL) {
+  return { code, since, shape: t.record(fields) };
+}
+
+const forms = {
   /** Takes over the partition for a member of a group; the group's fence rises to its generation. */
-  claim: t.record(claimFields),
+  claim: form(8, claimFields),
   /** Stores the offset of the next message to consume; only the last claimant may. */
-  commit: t.record({ group: t.name, generation: t.whole, member: t.token, offset: t.whole }),
+  commit: form(2, { group: t.name, generation: t.whole, member: t.token, offset: t.whole }),
   /**
    * Claims and commits in one, as Kafka clients do it: the last offset counts, though it be lower
    * or beyond the end. Null forgets the offset.
    */
-  keep_offset: t.record({
+  keep_offset: form(10, {
     ...claimFields,
     offset: t.nullable(t.whole),
     /** The client's own remark. */
@@ -52,12 +58,16 @@ const shapes = {
    * Forgets a group's offset and fence, unless it was claimed in generation `below` or later. The
    * first release did so whatever the generation.
    */
-  delete_group: t.grown(t.record({ group: t.name, below: t.whole }), {
-    fields: 1,
-    added: [Number.MAX_SAFE_INTEGER],
-  }),
+  delete_group: {
+    code: 3,
+    since: FIRST_LEVEL,
+    shape: t.grown(t.record({ group: t.name, below: t.whole }), {
+      fields: 1,
+      added: [Number.MAX_SAFE_INTEGER],
+    }),
+  },
   /** Reads and advances: fixes the offset of the next message for a consumer of the HTTP API. */
-  dequeue: t.record({
+  dequeue: form(4, {
     consumer: t.whole,
     /** The same id as the consumer's last request gets the same answer; null: never a repeat. */
     requestId: t.nullable(t.token),
@@ -68,20 +78,20 @@ const shapes = {
     turn: t.nullable(t.whole),
   }),
   /** Forgets the position of a consumer of the HTTP API. */
-  delete_consumer: t.record({ consumer: t.whole }),
+  delete_consumer: form(5, { consumer: t.whole }),
   /** Retention: the log begins at entry `index` from now on. */
-  trim: t.record({ index: t.whole }),
+  trim: form(6, { index: t.whole }),
   /** Deletes the messages before one, also where they share a batch with it. */
-  delete_before: t.record({ offset: t.whole }),
+  delete_before: form(13, { offset: t.whole }, SECOND_LEVEL),
   /** Recovery with loss: the next message gets `offset`, and what lies between stays empty. */
-  advance: t.record({ offset: t.whole }),
+  advance: form(7, { offset: t.whole }),
   /** Changes nothing: its stamp begins a new segment, so that retention can drop the one before. */
-  stamp: t.record<Record<never, never>>({}),
+  stamp: form(9, {}),
   /**
    * All positions of groups and consumers as they are here, in parts that follow each other: they
    * make the commands before superfluous. Changes nothing that a client sees. See positions.ts.
    */
-  summary: t.record({
+  summary: form(11, {
     /** Entry that the leader had applied; a position command after it makes the summary void. */
     asOf: t.whole,
     /** Number of this part, from 0, and how many there are. */
@@ -90,16 +100,16 @@ const shapes = {
     content: t.binary,
   }),
   /** The homes of groups have taken over all positions that were kept here. */
-  drop_positions: t.record<Record<never, never>>({}),
+  drop_positions: form(12, {}, SECOND_LEVEL),
   /** Recovery with loss: the log that goes on has no entries before `index`, though messages lay there. */
-  lose: t.record({ index: t.whole }),
+  lose: form(15, { index: t.whole }, SECOND_LEVEL),
   /** A backup's batch of a compacted partition: it follows all others, with the offsets that it had. */
-  restore: t.record({ batch: t.binary }),
+  restore: form(16, { batch: t.binary }, SECOND_LEVEL),
   /**
    * Compaction: what is left of some batches that follow each other, as one batch with their offsets. It
    * stands for them from now on. See places.ts.
    */
-  place: t.record({
+  place: form(14, {
     batch: t.binary,
     /** Stamp of its newest message when that was first in the log. */
     newestMs: t.whole,
@@ -110,49 +120,19 @@ const shapes = {
       /** How many messages the round has removed. */
       dropped: t.whole,
     })),
-  }),
+  }, SECOND_LEVEL),
   /** Ends the transactions of producers here, or notes that they have ended. See transactions.ts. */
-  close: t.record({
+  close: form(17, {
     ended: t.list(endedTransaction),
     /** Only where the transaction began at this offset; null: whatever is open. */
     beganAt: t.since(2, t.nullable(t.whole), null),
-  }),
+  }, SECOND_LEVEL),
 };
 
-type Kind = keyof typeof shapes;
+type Kind = keyof typeof forms;
 export type EndedTransaction = t.Decoded<typeof endedTransaction>;
-export type CommandOf<K extends Kind> = { readonly kind: K } & t.Decoded<typeof shapes[K]>;
+export type CommandOf<K extends Kind> = { readonly kind: K } & t.Decoded<typeof forms[K]["shape"]>;
 export type PartitionCommand = { [K in Kind]: CommandOf<K> }[Kind];
-
-/** Numbers are in stored logs: never reuse one. */
-const codes: { readonly [K in Kind]: number } = {
-  claim: 8,
-  commit: 2,
-  delete_group: 3,
-  dequeue: 4,
-  delete_consumer: 5,
-  trim: 6,
-  advance: 7,
-  stamp: 9,
-  keep_offset: 10,
-  summary: 11,
-  drop_positions: 12,
-  delete_before: 13,
-  place: 14,
-  lose: 15,
-  restore: 16,
-  close: 17,
-};
-
-/** The levels that kinds came with; before that they are unknown. Others have the first. */
-const levels: { readonly [K in Kind]?: number } = {
-  drop_positions: 2,
-  delete_before: 2,
-  place: 2,
-  lose: 2,
-  restore: 2,
-  close: 2,
-};
 
 /**
  * From this level on positions are kept in the homes of groups. The commands below change nothing in a
@@ -169,9 +149,7 @@ const positionKinds = [
   "delete_consumer",
 ] as const;
 /** What moves a consumer group or a consumer of the HTTP API. */
-export type PositionCommand = {
-  [K in typeof positionKinds[number]]: CommandOf<K>;
-}[typeof positionKinds[number]];
+export type PositionCommand = Extract<PartitionCommand, { kind: typeof positionKinds[number] }>;
 
 /** Whether a command does nothing that the next summary does not hold. */
 export function isPositionCommand(command: PartitionCommand): command is PositionCommand {
@@ -182,7 +160,7 @@ export function isPositionCommand(command: PartitionCommand): command is Positio
 const UNDATED_CLAIM = 1;
 const undatedClaim = t.record({ group: t.name, generation: t.whole, member: t.token });
 
-const kindOf = new Map(Object.entries(codes).map(([kind, code]) => [code, kind as Kind]));
+const kindOf = new Map(Object.entries(forms).map(([kind, { code }]) => [code, kind as Kind]));
 /** Transactions that one `close` ends. */
 export const MOST_ENDED = 100;
 /** More values than any command or answer to one has. */
@@ -202,8 +180,8 @@ export function batchIn(data: Uint8Array): Uint8Array {
 }
 
 export function encodeCommand(command: PartitionCommand): Uint8Array {
-  const shape = shapes[command.kind] as t.Codec<unknown>;
-  return pack([codes[command.kind], ...(shape.encode(command) as readonly Packable[])]);
+  const { code, shape } = forms[command.kind] as { code: number; shape: t.Codec<unknown> };
+  return pack([code, ...(shape.encode(command) as readonly Packable[])]);
 }
 
 /** Throws `malformed` on anything that `encodeCommand` does not make, or did not make at `level`. */
@@ -213,10 +191,10 @@ export function decodeCommand(data: Uint8Array, level: number = Infinity): Parti
     return { kind: "claim", born: 0, ...undatedClaim.decode(packed.slice(1), "claim") };
   }
   const kind = Array.isArray(packed) ? kindOf.get(packed[0]) : undefined;
-  if (kind === undefined || (levels[kind] ?? FIRST_LEVEL) > level) {
+  if (kind === undefined || forms[kind].since > level) {
     throw new TrilogError("malformed", "Cannot decode partition command: its kind is unknown");
   }
-  const fields = shapes[kind].decode((packed as readonly Packable[]).slice(1), kind, level);
+  const fields = forms[kind].shape.decode((packed as readonly Packable[]).slice(1), kind, level);
   return { kind, ...fields } as PartitionCommand;
 }
 
@@ -274,17 +252,12 @@ export const summaryAnswer = answer(t.record({
   complete: t.flag,
 }));
 
-/** The answer that refuses: the partition's state is as it was. */
-export function encodeRefusal(refusal: TrilogError): Packable {
-  return [1, refusal.code, refusal.message];
-}
-
-/** A refusal of any kind is an answer; what is no refusal is a bug and passes through. */
+/** A refusal is an answer, and leaves the state as it was; any other error is a bug and passes. */
 export function answered(act: () => Packable): Packable {
   try {
     return act();
   } catch (thrown) {
-    if (thrown instanceof TrilogError) return encodeRefusal(thrown);
+    if (thrown instanceof TrilogError) return [1, thrown.code, thrown.message];
     throw thrown;
   }
 }
@@ -295,39 +268,4 @@ function accepted(packed: Packable): Packable {
     throw new TrilogError(packed[1], String(packed[2]));
   }
   throw new TrilogError("malformed", "Cannot decode partition answer: its form is unknown");
-}
-
-/** What a machine can be asked: its offsets, and the positions of all groups and consumers. */
-export type PartitionQuestion = "describe";
-
-export const descriptionAnswer = answer(t.record({
-  startOffset: t.whole,
-  endOffset: t.whole,
-  /** Bytes of batches from the start on; right to within a mebibyte after a trim. */
-  sizeBytes: t.whole,
-  /** Producers whose sequences are remembered. */
-  producers: t.whole,
-  /** Sorted by name. */
-  groups: t.list(t.record({
-    group: t.text,
-    generation: t.whole,
-    member: t.text,
-    offset: t.nullable(t.whole),
-  })),
-  /** Consumers of the HTTP API, sorted by id. */
-  consumers: t.list(t.record({ consumer: t.whole, nextOffset: t.whole })),
-}));
-export type PartitionDescription = ReturnType<typeof descriptionAnswer.decode>;
-export type GroupPosition = PartitionDescription["groups"][number];
-export type ConsumerPosition = PartitionDescription["consumers"][number];
-
-export function encodeQuestion(question: PartitionQuestion): Uint8Array {
-  return pack([question]);
-}
-
-/** Throws `malformed` on anything that `encodeQuestion` does not make. */
-export function decodeQuestion(bytes: Uint8Array): PartitionQuestion {
-  const packed = unpack(bytes, MOST_VALUES);
-  if (Array.isArray(packed) && packed.length === 1 && packed[0] === "describe") return "describe";
-  throw new TrilogError("malformed", "Cannot answer question to partition: it is unknown");
 }

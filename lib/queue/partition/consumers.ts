@@ -9,7 +9,7 @@ import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import type { CommandOf, ConsumerPosition, DequeueResult } from "./commands.ts";
+import type { CommandOf, DequeueResult } from "./commands.ts";
 
 /** Which offsets a partition has. */
 export interface OffsetBounds {
@@ -19,21 +19,26 @@ export interface OffsetBounds {
   locate(offset: number): { readonly baseOffset: number } | null;
 }
 
-interface Cursor {
-  readonly nextOffset: number;
-  /** Null: the last request bore no id. */
-  readonly requestId: string | null;
-  readonly answer: DequeueResult;
+const storedCursor = t.record({
+  consumer: t.whole,
+  nextOffset: t.whole,
+  /** Of the last request; null: it bore no id. */
+  requestId: t.nullable(t.text),
   /** Requests answered, repeats not counted. */
-  readonly turn: number;
-}
+  turn: t.whole,
+  /** These two are the last answer. */
+  offset: t.nullable(t.whole),
+  skipped: t.whole,
+});
+type Cursor = t.Decoded<typeof storedCursor>;
+const storedCursors = t.list(storedCursor);
 
 export class ConsumerTable {
   private consumers = new Map<number, Cursor>();
 
   /** Positions of all consumers, sorted by id. */
-  list(): ConsumerPosition[] {
-    return this.sorted().map(([consumer, { nextOffset }]) => ({ consumer, nextOffset }));
+  list(): Pick<Cursor, "consumer" | "nextOffset">[] {
+    return this.sorted().map(({ consumer, nextOffset }) => ({ consumer, nextOffset }));
   }
 
   ids(): Iterable<number> {
@@ -62,22 +67,25 @@ export class ConsumerTable {
   dequeue({ consumer, requestId, turn }: CommandOf<"dequeue">, index: OffsetBounds): DequeueResult {
     const cursor = this.consumers.get(consumer);
     const present = this.turn(consumer);
-    const repeated = requestId !== null && cursor?.requestId === requestId ? cursor.answer : null;
+    const repeated = requestId !== null && cursor?.requestId === requestId ? cursor : null;
     const given = repeated?.offset ?? null;
     // Retention or a compaction may have taken it.
     const isGone = given !== null &&
       (given < index.startOffset || (index.locate(given)?.baseOffset ?? given) > given);
-    if (repeated !== null && !(isGone && turn === present)) return repeated;
+    if (repeated !== null && !(isGone && turn === present)) {
+      return { offset: given, skipped: repeated.skipped };
+    }
     if (turn !== null && turn !== present) throw late(consumer, turn, present);
     if (cursor === undefined) this.checkRoom(consumer);
     const wanted = repeated?.offset ?? cursor?.nextOffset ?? index.startOffset;
     const found = index.locate(wanted);
     const offset = found === null ? null : Math.max(wanted, found.baseOffset, index.startOffset);
     const arrived = offset ?? Math.max(wanted, index.endOffset);
-    const answer: DequeueResult = { offset, skipped: arrived - wanted };
+    const skipped = arrived - wanted;
     const nextOffset = offset === null ? arrived : offset + 1;
-    this.consumers.set(consumer, { nextOffset, requestId, answer, turn: present + 1 });
-    return answer;
+    const moved = { consumer, nextOffset, requestId, turn: present + 1, offset, skipped };
+    this.consumers.set(consumer, moved);
+    return { offset, skipped };
   }
 
   /** Whether there was such a consumer. */
@@ -87,25 +95,14 @@ export class ConsumerTable {
 
   /** A list, sorted by id; `isWanted`: which consumers are in it. */
   store(isWanted: (consumer: number) => boolean = () => true): readonly Packable[] {
-    return storedConsumers.encode(
-      this.sorted().filter(([id]) => isWanted(id)).map((
-        [consumer, { nextOffset, requestId, answer, turn }],
-      ) => ({
-        consumer,
-        nextOffset,
-        requestId,
-        turn,
-        offset: answer.offset,
-        skipped: answer.skipped,
-      })),
-    ) as readonly Packable[];
+    const wanted = this.sorted().filter(({ consumer }) => isWanted(consumer));
+    return storedCursors.encode(wanted) as readonly Packable[];
   }
 
   /** Adds what `store` of a table has given, or a part of that list; throws `malformed`. */
   add(packed: Packable): void {
-    for (const stored of storedConsumers.decode(packed, "consumers")) {
-      const { consumer, nextOffset, requestId, turn, offset, skipped } = stored;
-      this.consumers.set(consumer, { nextOffset, requestId, turn, answer: { offset, skipped } });
+    for (const one of storedCursors.decode(packed, "consumers")) {
+      this.consumers.set(one.consumer, one);
     }
   }
 
@@ -116,8 +113,8 @@ export class ConsumerTable {
     return table;
   }
 
-  private sorted(): [number, Cursor][] {
-    return [...this.consumers].sort(([left], [right]) => left - right);
+  private sorted(): Cursor[] {
+    return [...this.consumers.values()].sort((left, right) => left.consumer - right.consumer);
   }
 
   private checkRoom(consumer: number): void {
@@ -136,13 +133,3 @@ function late(consumer: number, turn: number, present: number): TrilogError {
       "taken",
   );
 }
-
-const storedConsumer = t.record({
-  consumer: t.whole,
-  nextOffset: t.whole,
-  requestId: t.nullable(t.text),
-  turn: t.whole,
-  offset: t.nullable(t.whole),
-  skipped: t.whole,
-});
-const storedConsumers = t.list(storedConsumer);

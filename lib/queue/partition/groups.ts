@@ -8,18 +8,22 @@ import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import type { CommandOf, GroupPosition, GroupResult } from "./commands.ts";
+import type { CommandOf, GroupResult } from "./commands.ts";
 
-interface Fence {
-  readonly generation: number;
-  readonly member: string;
-  readonly offset: number | null;
+const storedFence = t.record({
+  group: t.text,
+  generation: t.whole,
+  member: t.text,
+  offset: t.nullable(t.whole),
   /** Whether the offset was committed in this generation, and so can only rise in it. */
-  readonly fresh: boolean;
+  fresh: t.flag,
   /** What a Kafka client remarked on its offset; null for other offsets. */
-  readonly metadata: string | null;
-  readonly leaderEpoch: number | null;
-}
+  metadata: t.nullable(t.text),
+  leaderEpoch: t.since(2, t.nullable(t.whole), null),
+});
+/** Offsets had no metadata at first. */
+const storedFences = t.list(t.grown(storedFence, { fields: 5, added: [null] }));
+type Fence = Omit<t.Decoded<typeof storedFence>, "group">;
 
 /** A committed offset and the generation that claimed the partition last. */
 export type KeptOffset = Omit<Fence, "fresh">;
@@ -30,7 +34,7 @@ export class GroupTable {
   private groups = new Map<string, Fence>();
 
   /** Positions of all groups, sorted by name. */
-  list(): GroupPosition[] {
+  list() {
     const names = [...this.groups.keys()].sort();
     return names.map((group) => {
       const { generation, member, offset } = this.groups.get(group)!;
@@ -45,8 +49,7 @@ export class GroupTable {
 
   /** The offset that a group made in generation `born` has committed here, or null. */
   committed(group: string, born: number): number | null {
-    const fence = this.groups.get(group);
-    return fence === undefined || fence.generation < born ? null : fence.offset;
+    return this.kept(group, born)?.offset ?? null;
   }
 
   /** The same, with all that is known of it. */
@@ -62,9 +65,7 @@ export class GroupTable {
    * another member of the same one. Nothing is left of a group of the same name that was deleted
    * before generation `born`.
    */
-  claim(
-    { group, born, generation, member }: Omit<CommandOf<"claim">, "kind">,
-  ): GroupResult {
+  claim({ group, born, generation, member }: Omit<CommandOf<"claim">, "kind">): GroupResult {
     let fence = this.groups.get(group);
     if (fence !== undefined && fence.generation < born && generation >= born) fence = undefined;
     if (fence === undefined) {
@@ -175,16 +176,3 @@ function fenced(
     `Cannot use partition for group ${group} as ${member} in generation ${generation}: ${holder}`,
   );
 }
-
-const storedFence = t.record({
-  group: t.text,
-  generation: t.whole,
-  member: t.text,
-  offset: t.nullable(t.whole),
-  /** Whether the offset was committed in this generation, and so can only rise in it. */
-  fresh: t.flag,
-  metadata: t.nullable(t.text),
-  leaderEpoch: t.since(2, t.nullable(t.whole), null),
-});
-/** Offsets had no metadata at first. */
-const storedFences = t.list(t.grown(storedFence, { fields: 5, added: [null] }));

@@ -22,12 +22,9 @@ import {
   boundsAnswer,
   type CommandOf,
   decodeCommand,
-  decodeQuestion,
-  descriptionAnswer,
   isBatch,
   isPositionCommand,
   type PartitionCommand,
-  type PartitionDescription,
   type PositionCommand,
   POSITIONS_MOVED_AT,
   produceAnswer,
@@ -39,7 +36,6 @@ import { type Place, placeOf, type Places } from "./places.ts";
 import { changePosition, Positions, type PositionTables } from "./positions.ts";
 import { type ActiveProducer, ProducerTable } from "./producers.ts";
 import { RequestTable } from "./requests.ts";
-import { Stamps } from "./stamps.ts";
 import { TimeIndex } from "./time_index.ts";
 import { Transactions } from "./transactions.ts";
 
@@ -70,7 +66,7 @@ export class PartitionMachine implements StateMachine {
    */
   trimmedTo = 0;
   /** Stamps of commands seen since the start, like `trimmedTo` no part of the state. */
-  private readonly stamps = new Stamps();
+  private readonly stamps = { term: 0, lastMs: 0, ofEarlierTermsMs: 0 };
 
   /** Offset of the first message that is kept; the end offset where there is none. */
   get startOffset(): number {
@@ -156,7 +152,7 @@ export class PartitionMachine implements StateMachine {
 
   /** Ranges of offsets that were left out, up to the start and behind it. */
   get missingOffsets(): readonly { readonly from: number; readonly to: number }[] {
-    return this.index.missing;
+    return this.index.gaps;
   }
 
   /**
@@ -182,10 +178,11 @@ export class PartitionMachine implements StateMachine {
   }
 
   /** Offsets of the partition, and positions of all groups and consumers. */
-  describe(): PartitionDescription {
+  describe() {
     return {
       startOffset: this.startOffset,
       endOffset: this.endOffset,
+      /** Of batches from the start on; right to within a mebibyte after a trim. */
       sizeBytes: this.times.sizeBytes + this.index.places.sizeBytes,
       producers: this.producers.size + this.requests.size,
       groups: this.positions.groups.list(),
@@ -195,11 +192,19 @@ export class PartitionMachine implements StateMachine {
 
   /** Stamp of the last command seen from leaders before `term`; 0 where there was none. */
   stampBefore(term: number): number {
-    return this.stamps.before(term);
+    const { stamps } = this;
+    return stamps.term < term ? stamps.lastMs : stamps.ofEarlierTermsMs;
+  }
+
+  private noteStamp({ term, timeMs }: ApplyContext): void {
+    const { stamps } = this;
+    if (term !== stamps.term) stamps.ofEarlierTermsMs = stamps.lastMs;
+    stamps.term = term;
+    stamps.lastMs = timeMs;
   }
 
   apply(command: Uint8Array, context: ApplyContext): Packable {
-    this.stamps.note(context);
+    this.noteStamp(context);
     this.noteRelease(context);
     return answered(() =>
       isBatch(command)
@@ -210,7 +215,7 @@ export class PartitionMachine implements StateMachine {
 
   /** An emptied position command. */
   passOver(context: ApplyContext): void {
-    this.stamps.note(context);
+    this.noteStamp(context);
     this.positions.passOver(context.index);
   }
 
@@ -237,11 +242,9 @@ export class PartitionMachine implements StateMachine {
     }
   }
 
-  query(question: Uint8Array): Packable {
-    return answered(() => {
-      decodeQuestion(question);
-      return descriptionAnswer.encode(this.describe());
-    });
+  /** Brokers read the machine itself. */
+  query(): Packable {
+    return null;
   }
 
   /** Canonical: equal machines give equal bytes. */
@@ -378,19 +381,10 @@ export class PartitionMachine implements StateMachine {
   }
 
   private trim(index: number, present: number): void {
-    if (index > present) {
-      throw new TrilogError(
-        "invalid_argument",
-        `Cannot trim partition to entry ${index}: the log has only come to ${present}`,
-      );
-    }
-    if (!this.index.places.isEmpty) {
-      const state = "its first messages lie behind others by now";
-      throw new TrilogError(
-        "invalid_argument",
-        `Cannot trim partition to entry ${index}: ${state}`,
-      );
-    }
+    const refusal = (state: string) =>
+      new TrilogError("invalid_argument", `Cannot trim partition to entry ${index}: ${state}`);
+    if (index > present) throw refusal(`the log has only come to ${present}`);
+    if (!this.index.places.isEmpty) throw refusal("its first messages lie behind others by now");
     this.trimmedTo = Math.max(this.trimmedTo, index);
     this.index.trim(index);
     this.times.trim(index, this.index.firstOfRuns === this.endOffset);
@@ -419,12 +413,9 @@ export class PartitionMachine implements StateMachine {
     }
   }
 
-  private place(
-    { batch, newestMs, ended }: CommandOf<"place">,
-    context: ApplyContext,
-  ): void {
+  private place({ batch, newestMs, ended }: CommandOf<"place">, context: ApplyContext): void {
     const { index, timeMs } = context;
-    const place = placeOf(batch, context.index, newestMs);
+    const place = placeOf(batch, index, newestMs);
     const { from, to } = place;
     if (!this.index.place(place)) {
       const state = "batches there begin or end elsewhere by now";

@@ -18,7 +18,8 @@ import {
   type Run,
   RunBlock,
   runFrom,
-  type StoredBlock,
+  storedBlock,
+  storedRun,
 } from "./runs.ts";
 
 /** Where an offset is to be found. */
@@ -35,8 +36,10 @@ export class OffsetIndex {
   private blocks: RunBlock[] = [];
   /** The run that may still grow. */
   private open: Run | null = null;
-  private gaps: OffsetGap[] = [];
-  private next = 0;
+  /** Offsets that no message has, up to the start and behind it. */
+  gaps: OffsetGap[] = [];
+  /** Offset that the next message will get. */
+  endOffset = 0;
   /** Messages before this offset are deleted, though their batch may be kept. */
   private least = 0;
   /** The block that was looked at last, whose runs stay decoded. */
@@ -51,19 +54,14 @@ export class OffsetIndex {
 
   /** The first offset behind the places, or the end offset. */
   get firstOfRuns(): number {
-    return this.blocks[0]?.firstOffset ?? this.open?.baseOffset ?? this.next;
-  }
-
-  /** Offset that the next message will get. */
-  get endOffset(): number {
-    return this.next;
+    return this.blocks[0]?.firstOffset ?? this.open?.baseOffset ?? this.endOffset;
   }
 
   /** Gives the next `count` offsets to the batch in entry `index`; returns the first of them. */
   append(index: number, count: number): number {
-    const baseOffset = this.next;
+    const baseOffset = this.endOffset;
     assert(Number.isSafeInteger(baseOffset + count), "offsets are exact numbers");
-    this.next += count;
+    this.endOffset += count;
     const open = this.open;
     if (open !== null && endIndexOf(open) === index && open.messagesPerEntry === count) {
       this.open = { ...open, entries: open.entries + 1 };
@@ -76,11 +74,11 @@ export class OffsetIndex {
 
   /** The next message gets `offset`, which must not lie below the end offset. */
   advance(offset: number): void {
-    assert(offset >= this.next, "offsets never go back");
-    if (offset === this.next) return;
+    assert(offset >= this.endOffset, "offsets never go back");
+    if (offset === this.endOffset) return;
     this.seal();
-    this.gaps.push({ from: this.next, to: offset });
-    this.next = offset;
+    this.gaps.push({ from: this.endOffset, to: offset });
+    this.endOffset = offset;
   }
 
   /** The messages before `offset`, which is at most the end, are deleted. */
@@ -108,10 +106,10 @@ export class OffsetIndex {
     const { from, to, sizeBytes } = place;
     const known = this.places.at(from);
     if (known?.from === from && known.to === to && known.sizeBytes === sizeBytes) return true;
-    if (place.from < this.next || this.firstOfRuns < this.next) return false;
+    if (place.from < this.endOffset || this.firstOfRuns < this.endOffset) return false;
     this.advance(place.from);
     this.places.put(place);
-    this.next = place.to;
+    this.endOffset = place.to;
     return true;
   }
 
@@ -181,13 +179,8 @@ export class OffsetIndex {
   /** The first offset that was taken at or after entry `index`, or the end offset. */
   offsetFrom(index: number): number {
     const run = this.runAtIndex(index);
-    if (run === null) return this.next;
+    if (run === null) return this.endOffset;
     return run.baseOffset + Math.max(0, index - run.firstIndex) * run.messagesPerEntry;
-  }
-
-  /** Offsets that no message has, up to the start and behind it. */
-  get missing(): readonly OffsetGap[] {
-    return this.gaps;
   }
 
   /** How many messages lie from offset `from` to the end. */
@@ -197,20 +190,20 @@ export class OffsetIndex {
     for (const gap of this.gaps) {
       if (gap.to > start) missing += gap.to - Math.max(gap.from, start);
     }
-    return Math.max(0, this.next - start - missing);
+    return Math.max(0, this.endOffset - start - missing);
   }
 
   /** A checksum of the offsets that are kept, and of the entries with the last of them. */
   checksum(): number {
-    const { next, startOffset, open, blocks, places } = this;
+    const { endOffset, startOffset, open, blocks, places } = this;
     const sealed = blocks.at(-1)?.checksum() ?? 0;
-    const sum = mixOf(next, startOffset, open?.firstIndex ?? 0, open?.entries ?? 0, sealed);
+    const sum = mixOf(endOffset, startOffset, open?.firstIndex ?? 0, open?.entries ?? 0, sealed);
     return places.isBlank ? sum : mixOf(sum, places.checksum());
   }
 
   store(): Packable {
     return storedIndex.encode({
-      next: this.next,
+      next: this.endOffset,
       blocks: this.blocks.map((block) => block.store()),
       open: this.open,
       gaps: this.gaps,
@@ -223,7 +216,7 @@ export class OffsetIndex {
   static restore(packed: Packable): OffsetIndex {
     const stored = storedIndex.decode(packed, "offset index");
     const index = new OffsetIndex();
-    index.next = stored.next;
+    index.endOffset = stored.next;
     index.blocks = stored.blocks.map((block) => RunBlock.restore(block));
     index.open = stored.open;
     index.gaps = [...stored.gaps];
@@ -276,18 +269,8 @@ type OffsetGap = t.Decoded<typeof offsetGap>;
 
 const storedIndex = t.record({
   next: t.whole,
-  blocks: t.list(t.record<StoredBlock>({
-    firstIndex: t.whole,
-    firstOffset: t.whole,
-    runs: t.whole,
-    bytes: t.binary,
-  })),
-  open: t.nullable(t.record<Run>({
-    firstIndex: t.whole,
-    entries: t.whole,
-    baseOffset: t.whole,
-    messagesPerEntry: t.whole,
-  })),
+  blocks: t.list(storedBlock),
+  open: t.nullable(storedRun),
   gaps: t.list(offsetGap),
   least: t.since(2, t.whole, 0),
   places: t.since(2, t.packed, null),

@@ -62,7 +62,7 @@ export class Places {
   ripening: CompactionRound | null = null;
   /** Over all places: any order of changes that leads to the same ones gives the same sum. */
   private sum = 0;
-  private bytes = 0;
+  sizeBytes = 0;
 
   /** Whether no batch is placed now. */
   get isEmpty(): boolean {
@@ -86,10 +86,6 @@ export class Places {
   /** The offset behind all places; 0 without one. */
   get end(): number {
     return this.list.at(-1)?.to ?? 0;
-  }
-
-  get sizeBytes(): number {
-    return this.bytes;
   }
 
   [Symbol.iterator](): Iterator<Place> {
@@ -159,7 +155,7 @@ export class Places {
   private count(places: readonly Place[], sign: 1 | -1): void {
     for (const { from, to, index, sizeBytes } of places) {
       this.sum = (this.sum + sign * mixOf(from, to, index)) >>> 0;
-      this.bytes += sign * sizeBytes;
+      this.sizeBytes += sign * sizeBytes;
     }
   }
 }

@@ -17,11 +17,25 @@ import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { type BatchHeader, KAFKA_PRODUCERS_FROM } from "../batch/batch_header.ts";
 
-interface Producer {
-  readonly epoch: number;
+const rememberedBatch = t.record({
+  baseSequence: t.whole,
+  count: t.whole,
+  baseOffset: t.whole,
+  timeMs: t.whole,
+});
+/** A batch that took offsets. */
+export type RememberedBatch = t.Decoded<typeof rememberedBatch>;
+
+const storedProducer = t.record({
+  id: t.whole,
+  epoch: t.whole,
   /** Ascending by sequence (modulo 2^31), never empty, at most `limits.producerInflight`. */
-  readonly batches: readonly RememberedBatch[];
-}
+  batches: t.list(rememberedBatch),
+});
+
+export const storedProducers = t.list(storedProducer);
+const storedTables = t.list(storedProducers);
+type Producer = Omit<t.Decoded<typeof storedProducer>, "id">;
 
 /** What is remembered of a producer, for people. */
 export interface ActiveProducer {
@@ -226,22 +240,3 @@ export function outOfOrder(producerId: number, sequence: number, expected: numbe
     `Cannot append batch of producer ${producerId}: sequence ${sequence} instead of ${expected}`,
   );
 }
-
-const rememberedBatch = t.record({
-  baseSequence: t.whole,
-  count: t.whole,
-  baseOffset: t.whole,
-  timeMs: t.whole,
-});
-/** A batch that took offsets. */
-export type RememberedBatch = t.Decoded<typeof rememberedBatch>;
-
-const storedProducer = t.record({
-  id: t.whole,
-  epoch: t.whole,
-  /** Ascending by sequence (modulo 2^31), never empty, at most `limits.producerInflight`. */
-  batches: t.list(rememberedBatch),
-});
-
-export const storedProducers = t.list(storedProducer);
-const storedTables = t.list(storedProducers);

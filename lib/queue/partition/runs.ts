@@ -10,16 +10,18 @@
 
 import { firstPlace } from "../../base/binary_search.ts";
 import { assert } from "../../base/assert.ts";
+import * as t from "../../base/codec.ts";
 import { mixOf } from "../../base/mix.ts";
 import { VarintReader, writeVarlong } from "../batch/varint.ts";
 
-export interface Run {
-  readonly firstIndex: number;
-  readonly entries: number;
+export const storedRun = t.record({
+  firstIndex: t.whole,
+  entries: t.whole,
   /** Offset of the first entry's first message. */
-  readonly baseOffset: number;
-  readonly messagesPerEntry: number;
-}
+  baseOffset: t.whole,
+  messagesPerEntry: t.whole,
+});
+export type Run = t.Decoded<typeof storedRun>;
 
 /** Index after the run's last entry. */
 export function endIndexOf(run: Run): number {
@@ -44,13 +46,13 @@ export function runFrom(run: Run, index: number): Run | null {
   };
 }
 
-/** How a block is stored. */
-export interface StoredBlock {
-  readonly firstIndex: number;
-  readonly firstOffset: number;
-  readonly runs: number;
-  readonly bytes: Uint8Array;
-}
+export const storedBlock = t.record({
+  firstIndex: t.whole,
+  firstOffset: t.whole,
+  runs: t.whole,
+  bytes: t.binary,
+});
+type StoredBlock = t.Decoded<typeof storedBlock>;
 
 /** Runs decoded at a look-up: enough to save memory, few enough to be quick. */
 const RUNS_PER_BLOCK = 64;

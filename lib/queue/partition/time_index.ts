@@ -14,15 +14,13 @@ export class TimeIndex {
 
   /** Bytes of all batches that are kept; after a trim it may be too large by one point's. */
   get sizeBytes(): number {
-    return this.points.reduce((sum, point) => sum + point.sizeBytes, 0);
+    return this.sizeBefore(Infinity);
   }
 
   /** The same of those before entry `index`. */
   sizeBefore(index: number): number {
-    return this.points.reduce(
-      (sum, point) => point.index < index ? sum + point.sizeBytes : sum,
-      0,
-    );
+    const before = this.points.filter((point) => point.index < index);
+    return before.reduce((sum, point) => sum + point.sizeBytes, 0);
   }
 
   /** Latest of the producers' timestamps that are kept; 0 without any. */

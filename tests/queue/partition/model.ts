@@ -10,13 +10,16 @@ import type {
   ProduceResult,
 } from "../../../lib/queue/partition/commands.ts";
 
-interface ModelBatch {
-  readonly index: number;
-  readonly baseOffset: number;
+export interface SentBatch {
   readonly count: number;
   readonly producerId: number;
   readonly epoch: number;
   readonly sequence: number;
+}
+
+interface ModelBatch extends SentBatch {
+  readonly index: number;
+  readonly baseOffset: number;
   readonly timeMs: number;
 }
 
@@ -78,12 +81,7 @@ export class PartitionModel {
     return fence !== undefined && fence.generation < below && this.groups.delete(group);
   }
 
-  claim(
-    group: string,
-    born: number,
-    generation: number,
-    member: string,
-  ): GroupResult | "fenced" {
+  claim(group: string, born: number, generation: number, member: string): GroupResult | "fenced" {
     // What a deleted group of the same name left is as good as gone.
     if (generation >= born) this.deleteGroup(group, born);
     const fence = this.groups.get(group);

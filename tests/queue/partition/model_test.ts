@@ -3,15 +3,9 @@ import { concatBytes } from "../../../lib/base/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { ONE_BATCH_PRODUCERS_FROM } from "../../../lib/queue/batch/batch_header.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import {
-  boundsAnswer,
-  deletedAnswer,
-  dequeueAnswer,
-  groupAnswer,
-  produceAnswer,
-} from "../../../lib/queue/partition/commands.ts";
+import { boundsAnswer, deletedAnswer } from "../../../lib/queue/partition/commands.ts";
 import { orCode } from "../../refusals.ts";
-import { PartitionModel } from "./model.ts";
+import { PartitionModel, type SentBatch } from "./model.ts";
 import { Applier, batchOf, consumerIn, sentBy } from "./support.ts";
 
 const STEPS = 250;
@@ -20,10 +14,10 @@ const SEEDS = 30;
 /** Drives machine and model with the same random commands and holds every answer against it. */
 class Comparison {
   readonly model = new PartitionModel();
-  applier = new Applier(new PartitionMachine());
-  readonly seen = new Map<string, number>();
+  applier = new Applier();
 
-  constructor(readonly random: Prng) {}
+  /** `seen`: how often each kind of answer came. */
+  constructor(readonly random: Prng, private readonly seen: Map<string, number>) {}
 
   step(): void {
     const acts: [number, () => void][] = [
@@ -110,41 +104,28 @@ class Comparison {
       const earlier = random.pick(same.slice(-7));
       [sequence, count] = [earlier.sequence, earlier.count];
     } else if (random.chance(0.1)) sequence += random.between(1, 3);
-    const answer = this.applier.data(sentBy(producerId, sequence, count, epoch));
-    const { index } = this.applier;
-    const expected = model.append({
-      index,
-      count,
-      producerId,
-      epoch,
-      sequence,
-      timeMs: index * 1_000,
-    });
-    this.same(orCode(() => produceAnswer.decode(answer)), expected, "produce");
-    if (typeof expected !== "string" && expected.duplicate) this.note("duplicate");
+    const batch = sentBy(producerId, sequence, count, epoch);
+    this.append("produce", batch, { count, producerId, epoch, sequence });
   }
 
   private anonymous(): void {
     const count = this.random.between(1, 3);
-    const answer = this.applier.data(batchOf(count));
+    this.append("anonymous", batchOf(count), { count, producerId: -1, epoch: -1, sequence: -1 });
+  }
+
+  private append(what: string, batch: Uint8Array, sent: SentBatch): void {
+    const answer = this.applier.produce(batch);
     const { index } = this.applier;
-    const expected = this.model.append({
-      index,
-      count,
-      producerId: -1,
-      epoch: -1,
-      sequence: -1,
-      timeMs: index * 1_000,
-    });
-    this.same(orCode(() => produceAnswer.decode(answer)), expected, "anonymous");
+    const expected = this.model.append({ ...sent, index, timeMs: index * 1_000 });
+    this.same(answer, expected, what);
+    if (typeof expected !== "string" && expected.duplicate) this.note("duplicate");
   }
 
   private claim(): void {
     const [group, generation, member] = this.claimant();
     const born = this.random.chance(0.2) ? this.random.below(generation + 1) : 0;
-    const answer = this.applier.command({ kind: "claim", group, born, generation, member });
-    const expected = this.model.claim(group, born, generation, member);
-    this.same(orCode(() => groupAnswer.decode(answer)), expected, "claim");
+    const answer = this.applier.claim(group, generation, member, born);
+    this.same(answer, this.model.claim(group, born, generation, member), "claim");
   }
 
   private commit(): void {
@@ -152,9 +133,8 @@ class Comparison {
     const fence = this.model.groups.get(group);
     if (fence !== undefined && this.random.chance(0.7)) ({ generation, member } = fence);
     const offset = this.random.below(this.model.end + 3);
-    const answer = this.applier.command({ kind: "commit", group, generation, member, offset });
-    const expected = this.model.commit(group, generation, member, offset);
-    this.same(orCode(() => groupAnswer.decode(answer)), expected, "commit");
+    const answer = this.applier.commit(group, generation, member, offset);
+    this.same(answer, this.model.commit(group, generation, member, offset), "commit");
   }
 
   private claimant(): [string, number, string] {
@@ -173,9 +153,8 @@ class Comparison {
     }
     const near = Math.max(0, (known?.answers.length ?? 0) - Number(this.random.chance(0.2)));
     const turn = this.random.chance(0.5) ? null : near;
-    const answer = this.applier.command({ kind: "dequeue", consumer, requestId, turn });
     const expected = this.model.dequeue(consumer, requestId, turn);
-    this.same(orCode(() => dequeueAnswer.decode(answer)), expected, "dequeue");
+    this.same(this.applier.dequeue(consumer, requestId, turn), expected, "dequeue");
     if (expected === "stale_sequence") return this.note(expected);
     if (expected.skipped > 0) this.note("skipped");
     if (expected.offset === null) this.note("empty");
@@ -226,7 +205,7 @@ class Comparison {
       Uint8Array.of(0xff, 0x00),
       Uint8Array.from({ length: 20 }, () => this.random.below(256)),
     ]);
-    const code = orCode(() => produceAnswer.decode(this.applier.data(data)));
+    const code = this.applier.produce(data);
     assert(code === "malformed" || code === "invalid_batch" || code === "invalid_argument");
     assertEquals(this.applier.machine.snapshot(), before);
   }
@@ -235,37 +214,22 @@ class Comparison {
 Deno.test("every answer and every snapshot agrees with the naive model", () => {
   const seen = new Map<string, number>();
   for (let seed = 1; seed <= SEEDS; seed += 1) {
-    const comparison = new Comparison(new Prng(seed));
+    const comparison = new Comparison(new Prng(seed), seen);
     for (let step = 0; step < STEPS; step += 1) {
       comparison.step();
       comparison.checkSnapshot();
       if (step % 25 === 0) comparison.checkIndex();
     }
     comparison.checkIndex();
-    for (const [what, times] of comparison.seen) seen.set(what, (seen.get(what) ?? 0) + times);
   }
-  for (
-    const what of [
-      "produce",
-      "duplicate",
-      "produce out_of_order_sequence",
-      "produce producer_fenced",
-      "anonymous",
-      "claim",
-      "claim fenced",
-      "deleted group",
-      "commit",
-      "commit fenced",
-      "commit offset_out_of_range",
-      "dequeue",
-      "stale_sequence",
-      "skipped",
-      "empty",
-      "trim",
-      "advance",
-      "advance invalid_argument",
-    ]
-  ) {
+  const kinds = [
+    ["produce", "duplicate", "produce out_of_order_sequence", "produce producer_fenced"],
+    ["anonymous", "trim", "advance", "advance invalid_argument"],
+    ["claim", "claim fenced", "deleted group"],
+    ["commit", "commit fenced", "commit offset_out_of_range"],
+    ["dequeue", "stale_sequence", "skipped", "empty"],
+  ];
+  for (const what of kinds.flat()) {
     assert((seen.get(what) ?? 0) >= 10, `${what} happened ${seen.get(what) ?? 0} times`);
   }
 });

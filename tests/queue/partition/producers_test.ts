@@ -6,7 +6,6 @@ import {
   ONE_BATCH_PRODUCERS_FROM,
   readBatchHeader,
 } from "../../../lib/queue/batch/batch_header.ts";
-import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { produceAnswer } from "../../../lib/queue/partition/commands.ts";
 import { MOST_PRODUCERS, ProducerTable } from "../../../lib/queue/partition/producers.ts";
 import { MOST_REQUESTS, RequestTable } from "../../../lib/queue/partition/requests.ts";
@@ -33,7 +32,7 @@ class Sender {
 const { producerMemoryMs, producerLeastMemoryMs, requestMemoryMs, requestLeastMemoryMs } = limits;
 
 Deno.test("6,000 producers that write to a partition in turns are never refused", () => {
-  const applier = new Applier(new PartitionMachine());
+  const applier = new Applier();
   applier.timeMs = 1;
   for (let sequence = 0; sequence < 3; sequence += 1) {
     for (let id = 0; id < 6_000; id += 1) {
@@ -88,9 +87,9 @@ Deno.test("where all producers are young, a new one is refused rather than one o
 });
 
 Deno.test("what is stored of producers and requests stays within its bytes", () => {
-  const machine = new PartitionMachine();
+  const applier = new Applier();
+  const { machine } = applier;
   const empty = machine.snapshot().length;
-  const applier = new Applier(machine);
   applier.timeMs = 1_700_000_000_000;
   for (let id = 0; id < 100; id += 1) {
     for (let sequence = 0; sequence < 5; sequence += 1) {
@@ -139,7 +138,7 @@ Deno.test("restored tables forget and recognise as the stored ones do", () => {
 });
 
 Deno.test("a snapshot of version 1 is restored: its producers go on, its requests are recognised", () => {
-  const applier = new Applier(new PartitionMachine());
+  const applier = new Applier();
   const request = ONE_BATCH_PRODUCERS_FROM + 5;
   for (const batch of [sentBy(1, 0), sentBy(1, 1), sentBy(2, 0), sentBy(request, 0)]) {
     applier.data(batch);
@@ -149,7 +148,7 @@ Deno.test("a snapshot of version 1 is restored: its producers go on, its request
   ) as Packable[];
   const requests = [[request, 0, [[0, 1, 3, 4_000]]]];
   const first = [1, index, times, (tables as Packable[][]).flat(), requests, groups, consumers];
-  const restored = new Applier(new PartitionMachine());
+  const restored = new Applier();
   restored.machine.restore(pack(first));
   restored.index = applier.index;
   const sent = [sentBy(1, 1), sentBy(2, 0), sentBy(request, 0), sentBy(1, 2)].map((batch) => {
@@ -162,25 +161,19 @@ Deno.test("a snapshot of version 1 is restored: its producers go on, its request
 
 Deno.test("batches in a log of the first release keep the offsets that they had there", () => {
   const request = ONE_BATCH_PRODUCERS_FROM + 5;
-  const replayed = new Applier(new PartitionMachine());
+  const replayed = new Applier();
   replayed.isOfFirstRelease = true;
   const offsetOf = (applier: Applier, batch: Uint8Array) =>
     produceAnswer.decode(applier.data(batch)).baseOffset;
   replayed.timeMs = 0;
-  assertEquals([sentBy(1, 0), sentBy(request, 0)].map((batch) => offsetOf(replayed, batch)), [
-    0,
-    1,
-  ]);
+  assertEquals([offsetOf(replayed, sentBy(1, 0)), offsetOf(replayed, sentBy(request, 0))], [0, 1]);
   // It forgot none by age.
   replayed.timeMs = 2 * producerMemoryMs;
   assertEquals(offsetOf(replayed, sentBy(2, 0)), 2);
   assertEquals(offsetOf(replayed, sentBy(1, 1)), 3);
   assertEquals(offsetOf(replayed, sentBy(request, 0)), 1);
-  const restored = new Applier(new PartitionMachine());
-  restored.machine.restore(replayed.machine.snapshot());
-  Object.assign(restored, { index: replayed.index, timeMs: 4 * producerMemoryMs });
+  const restored = replayed.restored();
   for (const applier of [replayed, restored]) {
-    applier.isOfFirstRelease = true;
     applier.timeMs = 4 * producerMemoryMs;
     assertEquals(offsetOf(applier, sentBy(2, 1)), 4);
     // It forgot the one that was silent for longest where there were more than 4,096.

@@ -4,13 +4,17 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import type { Prng } from "../../../lib/base/prng.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
-import type { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
+import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import {
+  dequeueAnswer,
   encodeCommand,
+  groupAnswer,
   type PartitionCommand,
   type PositionCommand,
+  produceAnswer,
 } from "../../../lib/queue/partition/commands.ts";
 import { positionIn } from "../../../lib/queue/partition/positions.ts";
+import { orCode } from "../../refusals.ts";
 
 /** A batch of `count` small messages. */
 export function batchOf(count: number, options: FinishOptions = {}, timestampMs = 1_000) {
@@ -32,24 +36,45 @@ export class Applier {
   isOfFirstRelease = false;
   level = 1;
 
-  constructor(readonly machine: PartitionMachine) {}
+  constructor(readonly machine = new PartitionMachine()) {}
 
   /** Applies an entry's data at the next index. */
   data(data: Uint8Array): Packable {
     this.index += 1;
     const timeMs = this.timeMs ?? this.index * 1_000;
-    const { index, isOfFirstRelease } = this;
-    return this.machine.apply(data, {
-      index,
-      term: 1,
-      timeMs,
-      level: this.level,
-      isOfFirstRelease,
-    });
+    const { index, level, isOfFirstRelease } = this;
+    return this.machine.apply(data, { index, term: 1, timeMs, level, isOfFirstRelease });
   }
 
   command(command: PartitionCommand): Packable {
     return this.data(encodeCommand(command));
+  }
+
+  /** The answer to a batch, or the code of its refusal; so are the next three. */
+  produce(batch: Uint8Array) {
+    return orCode(() => produceAnswer.decode(this.data(batch)));
+  }
+
+  claim(group: string, generation: number, member: string, born = 0) {
+    const answer = this.command({ kind: "claim", group, born, generation, member });
+    return orCode(() => groupAnswer.decode(answer));
+  }
+
+  commit(group: string, generation: number, member: string, offset: number) {
+    const answer = this.command({ kind: "commit", group, generation, member, offset });
+    return orCode(() => groupAnswer.decode(answer));
+  }
+
+  dequeue(consumer: number, requestId: string | null = null, turn: number | null = null) {
+    const answer = this.command({ kind: "dequeue", consumer, requestId, turn });
+    return orCode(() => dequeueAnswer.decode(answer));
+  }
+
+  /** Another replica, which has come to this state by a snapshot. */
+  restored(): Applier {
+    const machine = new PartitionMachine();
+    machine.restore(this.machine.snapshot());
+    return Object.assign(new Applier(), this, { machine });
   }
 
   /** Entries that do not reach the machine: no-ops and memberships. */
