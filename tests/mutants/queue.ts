@@ -256,8 +256,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "partition-founded-twice",
     file: "lib/queue/broker/steering.ts",
-    find: "    if (assigned.begun) {",
-    put: "    if (assigned.begun === null) {",
+    find: "if (assigned.begun) return",
+    put: "if (assigned.begun === null) return",
     breaks: "A founder whose directory is gone founds its partition again, empty.",
     killers: [HOSTING],
     filter: "began before is held",

@@ -9,7 +9,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { deferred } from "../../base/deferred.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import type { MetricFamily } from "../../base/metrics.ts";
+import { type MetricFamily, single } from "../../base/metrics.ts";
 import { every } from "../../base/periodic.ts";
 import type { PartitionRequest } from "../client/access.ts";
 import { Client } from "../client/client.ts";
@@ -49,7 +49,7 @@ import { Access, type Principal } from "../access/access.ts";
 import type { Right } from "../protocol/users.ts";
 import { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
 import { JournaledDisk } from "../../consensus/storage/journaled_disk.ts";
-import { BrokerMetrics, directoryFamily } from "./broker_metrics.ts";
+import { BrokerMetrics } from "./broker_metrics.ts";
 import { consumerPosition, deleteConsumer, dequeue } from "./consuming.ts";
 import { fetchFor } from "./earlier_clients.ts";
 import { Fetching } from "./fetching.ts";
@@ -140,7 +140,7 @@ export class Broker {
     const { hosting, access } = this;
     this.steering = this.newSteering();
     const activity = () => host.hasWoken ? null : this.steering.activity;
-    this.reports = new Reports({ hosting, clock, activity });
+    this.reports = new Reports(hosting, clock, activity);
     const queue = this.queue = Client.unconnected({
       bootstrap: options.managers,
       caller,
@@ -156,18 +156,11 @@ export class Broker {
       ? null
       : new UserCopy({ access, disk: options.disk, managers, clock, logger });
     this.link = this.newLink();
-    this.steering.onNews(() => this.link.reportNow());
     this.fetching = new Fetching(clock);
     this.metrics = new BrokerMetrics(clock);
     this.retention = new Retention({ clock, logger, random });
     this.finished = new FinishedMessages(this.positions, logger);
-    this.offsetCleaning = new OffsetCleaning({
-      queue,
-      logger,
-      partitions: () => this.hosting.partitions(),
-      positions: this.positions,
-      homes: this.homes,
-    });
+    this.offsetCleaning = new OffsetCleaning(queue, this.positions, this.homes, logger);
   }
 
   private newSteering(): Steering {
@@ -181,6 +174,7 @@ export class Broker {
       clock,
       logger: options.logger,
       electionTimeoutMs: options.electionTimeoutMs,
+      onNews: () => this.link.reportNow(),
       onFailed: (error) => this.fatal(error),
     });
   }
@@ -251,7 +245,7 @@ export class Broker {
 
   /** The replica here of a topic's partition; undefined where there is none that takes part. */
   served(topic: string, partition: number): ServedPartition | undefined {
-    const wanted = this.assignments.replica(this.assignments.groupOf(topic, partition) ?? "");
+    const wanted = this.assignments.replicaOf(topic, partition);
     const found = this.hosting.get(wanted?.groupId ?? "")?.partition ?? undefined;
     // A replica of an epoch that was given up is closed a moment later.
     return found?.epoch === wanted?.epoch ? found : undefined;
@@ -266,7 +260,6 @@ export class Broker {
   /** Hands leaderships over, then stops; nothing acknowledged is lost either way. */
   async stop(): Promise<void> {
     if (this.stopping) return;
-    this.stopping = true;
     this.end();
     await this.hosting.admit();
     await this.process.handOver(2_000);
@@ -275,24 +268,19 @@ export class Broker {
     this.queue.close();
   }
 
-  /** Hands messages out, and says who got them. */
+  /** Takes messages in, hands them out, and says who got them. */
   private serveMessages(): void {
-    this.handle(
-      traceMethod,
-      "consume",
-      async ({ trace }, { offset, producerId }) => await trace.of(offset, producerId),
-    );
-    this.handle(
-      fetchMethod,
-      "consume",
-      async (partition, request, call) => {
-        const answer = await this.metrics.fetching(
-          fetchFor(call, this.fetching, partition, request),
-        );
-        noteFetch(partition.trace, request, answer, call);
-        return answer;
-      },
-    );
+    this.handle(produceMethod, "produce", (partition, request, call) => {
+      return this.metrics.producing(request, produce(partition, request, call));
+    });
+    this.handle(traceMethod, "consume", async ({ trace }, { offset, producerId }) => {
+      return await trace.of(offset, producerId);
+    });
+    this.handle(fetchMethod, "consume", async (partition, request, call) => {
+      const answer = await this.metrics.fetching(fetchFor(call, this.fetching, partition, request));
+      noteFetch(partition.trace, request, answer, call);
+      return answer;
+    });
     this.handlePositions(dequeueMethod, async (partition, request, positions) => {
       const answer = await this.metrics.dequeuing(dequeue(partition, request, positions));
       const { offset } = answer;
@@ -303,21 +291,12 @@ export class Broker {
   }
 
   private serve(): void {
-    this.handle(
-      produceMethod,
-      "produce",
-      (partition, request, call) =>
-        this.metrics.producing(request, produce(partition, request, call)),
-    );
     this.serveMessages();
     this.handle(listOffsetsMethod, "consume", (...asked) => listOffsets(asked[0], asked[1]));
     this.handle(lostOffsetsMethod, "consume", lostOffsets);
     this.handle(compactedMethod, "consume", compacted);
     for (const { method, handler } of offsetMethods.values()) {
-      this.handlePositions(
-        method,
-        (partition, request) => handler(this.positions.in(partition), request),
-      );
+      this.handle(method, "consume", (at, request) => handler(this.positions.in(at), request));
     }
     this.handlePositions(consumerPositionMethod, consumerPosition);
     this.handlePositions(deleteConsumerMethod, deleteConsumer);
@@ -325,11 +304,7 @@ export class Broker {
     this.handle(surveyMethod, "admin", (partition) => Promise.resolve(survey(partition)));
     this.handle(advanceMethod, "admin", advance);
     this.handle(restoreMethod, "admin", restore);
-    this.handle(
-      releaseMethod,
-      "admin",
-      (partition, _, { caller }) => releaseFor(partition, caller, this.clock),
-    );
+    this.handle(releaseMethod, "admin", (at, _, { caller }) => releaseFor(at, caller, this.clock));
     const { rpc } = this.process;
     serve(rpc, keptPositionsMethod, async (request) => {
       // A home that asks is proof of the level, whatever the managers have said here.
@@ -378,12 +353,19 @@ export class Broker {
     });
   }
 
+  private led(): ServedPartition[] {
+    return [...this.hosting.partitions()].filter(({ replica }) => replica.isLeader);
+  }
+
   private async families(): Promise<MetricFamily[]> {
     const { fetching: { waiting }, steering: { leaderships }, retention: { compaction } } = this;
-    const led = [...this.hosting.partitions()].filter(({ replica }) => replica.isLeader);
+    const led = this.led();
     const positions = await this.positions.shown(led);
-    const own = this.metrics.families(led, positions, { waiting, leaderships, compaction });
-    const place = directoryFamily(this.options.logDirectory ?? "");
+    const counts = { waiting, leaderships, ...compaction.totals };
+    const own = this.metrics.families(led, positions, counts);
+    const help = "Always 1; where the broker has its data is a label.";
+    const labels = ["directory", this.options.logDirectory ?? ""];
+    const place = single("gauge", "trilog_data_info", help, 1, labels);
     return [...own, place, ...this.homes.families(), ...processFamilies(this.process)];
   }
 
@@ -444,9 +426,7 @@ export class Broker {
 
   private rotted(group: string, error: TrilogError): void {
     const hosted = this.hosting.byRaftGroup(group);
-    if (hosted !== undefined && hosted.notes.state === "open") {
-      this.hosting.quarantine(hosted, error);
-    }
+    if (hosted?.notes.state === "open") this.hosting.quarantine(hosted, error);
   }
 
   private take(assignments: Assignments): void {
@@ -480,7 +460,7 @@ export class Broker {
     const stepMs = Math.min(everyMs, 500);
     this.timers.push(
       every(this.clock, stepMs, () => this.retain(everyMs - stepMs / 2)),
-      every(this.clock, offsetCleaningEveryMs, () => void this.offsetCleaning.clean()),
+      every(this.clock, offsetCleaningEveryMs, () => void this.offsetCleaning.clean(this.led())),
     );
   }
 
@@ -504,6 +484,7 @@ export class Broker {
   }
 
   private end(): void {
+    this.stopping = true;
     this.link.stop();
     this.users?.stop();
     this.steering.stop();
@@ -513,7 +494,6 @@ export class Broker {
 
   private fatal(thrown: unknown): void {
     if (this.stopping) return;
-    this.stopping = true;
     this.end();
     this.process.host.stop();
     this.options.onFatal(toTrilogError(thrown));

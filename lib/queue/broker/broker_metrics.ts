@@ -1,6 +1,4 @@
-/**
- * What a broker counts. Per request or batch, never per message; the rest is looked up when asked.
- */
+/** What a broker counts. Per request or batch, never per message; the rest is looked up when asked. */
 
 import type { Clock } from "../../base/clock.ts";
 import {
@@ -21,7 +19,6 @@ import {
   type produceMethod,
   type RequestOf,
 } from "../protocol/mod.ts";
-import type { Compaction } from "./compaction.ts";
 import type { ShownPositions } from "./positions.ts";
 import type { ServedPartition } from "./served_partition.ts";
 import { batchAt } from "./fetching.ts";
@@ -95,19 +92,14 @@ export class BrokerMetrics {
 
   /**
    * All families; `positions`: in partitions, by their group ids; `waiting`: fetches that wait for
-   * messages; `leaderships`: elections won; `compaction`: what it has done.
+   * messages; `leaderships`: elections won; `rounds`, `messages`: what compactions have done.
    */
   families(
     partitions: Iterable<ServedPartition>,
     positions: ReadonlyMap<string, ShownPositions>,
-    present: {
-      readonly waiting: number;
-      readonly leaderships: number;
-      readonly compaction: Pick<Compaction, "totals">;
-    },
+    present: Readonly<Record<"waiting" | "leaderships" | "rounds" | "messages", number>>,
   ): MetricFamily[] {
     const { produced, fetched } = this;
-    const { totals } = present.compaction;
     this.waitingTimes.begin();
     const count = (name: string, help: string, value: number) =>
       single("counter", `trilog_${name}_total`, help, value);
@@ -128,8 +120,8 @@ export class BrokerMetrics {
       count("fetched_bytes", "Bytes of batches handed out.", fetched.bytes),
       count("dequeued_messages", "Messages handed to consumers of the HTTP API.", this.dequeued),
       count("leader_changes", "Elections that replicas here have won.", present.leaderships),
-      count("compaction_rounds", "Compactions by key that have ended.", totals.rounds),
-      count("compacted_messages", "Messages that compactions have removed.", totals.messages),
+      count("compaction_rounds", "Compactions by key that have ended.", present.rounds),
+      count("compacted_messages", "Messages that compactions have removed.", present.messages),
       single("gauge", "trilog_waiting_fetches", "Fetches that wait.", present.waiting),
       ...partitionFamilies(partitions, positions, this.waitingTimes),
     ];
@@ -145,13 +137,6 @@ const LOSSES_HELP = "Recoveries with loss that the group has yet to pass.";
 
 const NO_POSITIONS: ShownPositions = { groups: [], consumers: [], work: [] };
 
-/** For people who start a broker again. */
-export function directoryFamily(directory: string): MetricFamily {
-  const samples = [{ suffix: "", labels: ["directory", directory], value: 1 }];
-  const help = "Always 1; where the broker has its data is a label.";
-  return { name: "trilog_data_info", type: "gauge", help, samples };
-}
-
 /** Of the partitions that are led here, so that the cluster's sum counts each once. */
 function partitionFamilies(
   partitions: Iterable<ServedPartition>,
@@ -164,7 +149,7 @@ function partitionFamilies(
     families.set(name, family);
     family.samples.push({ suffix: "", labels, value });
   };
-  let groupSeries = 0;
+  let seriesLeft = MOST_GROUP_SERIES;
   for (const partition of partitions) {
     const { replica, machine, topic } = partition;
     if (!replica.isLeader) continue;
@@ -185,8 +170,8 @@ function partitionFamilies(
     const lag = lags.reduce((sum, each) => sum + each, 0);
     add("http_consumers", "Consumers of the HTTP API that read here.", labels, lags.length);
     add("http_consumers_lag", "Messages that these have left, in sum.", labels, lag);
-    for (const { group, offset } of groups.slice(0, MOST_GROUP_SERIES - groupSeries)) {
-      groupSeries += 1;
+    for (const { group, offset } of groups.slice(0, seriesLeft)) {
+      seriesLeft -= 1;
       const lag = machine.messagesFrom(offset ?? startOffset);
       const ofGroup = ["group", group, ...labels];
       add("group_lag", "Messages behind the group's offset.", ofGroup, lag);
@@ -197,10 +182,8 @@ function partitionFamilies(
       const losses = lossesAhead(partition.lostRanges, offset ?? startOffset);
       if (losses.length > 0) add("group_losses", LOSSES_HELP, ofGroup, losses.length);
     }
-    for (
-      const { group, next, oldestOpen, open } of work.slice(0, MOST_GROUP_SERIES - groupSeries)
-    ) {
-      groupSeries += 1;
+    for (const { group, next, oldestOpen, open } of work.slice(0, seriesLeft)) {
+      seriesLeft -= 1;
       const jobs = open + machine.messagesFrom(next);
       const ofGroup = ["group", group, ...labels];
       add("work_open_jobs", "Jobs that are neither finished nor dead.", ofGroup, jobs);

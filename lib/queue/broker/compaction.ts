@@ -236,8 +236,8 @@ class Round {
 
   /** Another leader may have compacted meanwhile. */
   private requireTerm(): void {
-    const { replica, label } = this.partition;
-    if (replica.isLeader && replica.raft.term === this.term) return;
+    const { label } = this.partition;
+    if (this.partition.leadsIn(this.term)) return;
     throw new TrilogError("not_leader", `Cannot compact ${label}: its leader has changed`);
   }
 }

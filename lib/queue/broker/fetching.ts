@@ -310,17 +310,14 @@ export function stored(entry: Entry, baseOffset: number): Uint8Array {
 
 /** A batch with its offset, or an empty one in its place where its transaction was aborted. */
 function withoutAborted({ machine }: ServedPartition, batch: Uint8Array): Uint8Array {
-  return isAborted(machine, batch) ? emptied(batch) : batch;
+  if (!isAborted(machine, batch)) return batch;
+  const { baseOffset, offsets, leaderEpoch } = readBatchHeader(batch);
+  return emptyBatch(baseOffset, baseOffset + offsets, leaderEpoch);
 }
 
 /** Whether a batch, with its offset, belongs to an aborted transaction. */
 export function isAborted({ transactions }: PartitionMachine, batch: Uint8Array): boolean {
   return isTransactional(batch) && transactions.isAborted(readBatchHeader(batch));
-}
-
-function emptied(batch: Uint8Array): Uint8Array {
-  const { baseOffset, offsets, leaderEpoch } = readBatchHeader(batch);
-  return emptyBatch(baseOffset, baseOffset + offsets, leaderEpoch);
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
- * Offsets of consumer groups in one partition, for who asks the partition itself (clients of earlier
- * releases do), or the group's home.
+ * Offsets of consumer groups in one partition, served by the partition itself (to clients of earlier
+ * releases) or by the group's home.
  */
 
 import { utf8 } from "../../base/bytes.ts";
@@ -108,17 +108,16 @@ async function run(kept: GroupOffsets, command: PositionCommand): Promise<GroupR
 }
 
 /** A method with its handler. */
+interface Answering {
+  readonly method: Method<PartitionRequest, unknown>;
+  readonly handler: OffsetHandler<Answering["method"]>;
+}
+
 function answering<Request, Answer>(
   method: Method<Request, Answer>,
   handler: (kept: GroupOffsets, request: Request) => Promise<Answer>,
 ) {
-  const erased = { method, handler } as unknown as Answering;
-  return [method.name, erased] as const;
-}
-
-interface Answering {
-  readonly method: Method<PartitionRequest, unknown>;
-  readonly handler: OffsetHandler<Answering["method"]>;
+  return [method.name, { method, handler } as unknown as Answering] as const;
 }
 
 /** What partitions answer, and homes in their place, by name. */

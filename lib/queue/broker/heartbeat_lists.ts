@@ -6,7 +6,7 @@
 
 import type { HeartbeatBrokerRequest } from "../protocol/mod.ts";
 
-type Lists = Pick<HeartbeatBrokerRequest, "led" | "hosted">;
+export type Lists = Pick<HeartbeatBrokerRequest, "led" | "hosted">;
 type Listed = Lists["led"][number] | Lists["hosted"][number];
 
 /** One of the lists as it was last said. */

@@ -119,7 +119,7 @@ function requireUsable(id: string, timeoutMs: number): void {
 }
 
 /**
- * Who asks may have given up, and have repeated it by now: the next transaction, which has the same epoch
+ * The caller may have given up and retried by now: the next transaction, which has the same epoch
  * for Kafka's clients, is not to get what was meant for this one.
  */
 function requireWaiting({ signal }: Call): void {

@@ -54,10 +54,16 @@ import { type GroupOffsets, offsetMethods } from "./group_offsets.ts";
 import { takesPart } from "./participation.ts";
 import type { KeptTables } from "./positions.ts";
 import { serveTransactions } from "./home_transactions.ts";
+import {
+  describedWork,
+  positionsIn,
+  restoreLane,
+  runAtHome,
+  savedLaneOf,
+  tracedJob,
+} from "./home_work.ts";
 import { QueueMessages } from "./queue_messages.ts";
-import { resetWork, restoreLane, savedLaneOf } from "./saved_work.ts";
 import type { ServedPartition } from "./served_partition.ts";
-import { describedWork, positionsIn, tracedJob } from "./shown_work.ts";
 
 export interface HomesOptions {
   readonly clock: Clock;
@@ -128,10 +134,9 @@ export class Homes {
       this.authorizeSettings(home, request, call);
       return await coordinator.work(request, call.from, () => call.signal.aborted);
     });
-    this.handleGroup(
-      describeWorkMethod,
-      (home, coordinator, { group }) => describedWork(this.options.clock, home, coordinator, group),
-    );
+    this.handleGroup(describeWorkMethod, (home, coordinator, { group }) => {
+      return describedWork(this.options.clock, home, coordinator, group);
+    });
     this.handleGroup(traceJobMethod, tracedJob);
     this.handleGroup(deadJobsMethod, async (_, coordinator, { group, act }) => ({
       jobs: await coordinator.resolveDead(group, act),
@@ -142,10 +147,10 @@ export class Homes {
       this.authorize(home, group, call);
       return { existed: await coordinator.delete(group) };
     });
-    this.handleGroup(resetWorkMethod, async (home, coordinator, request, call) => {
-      for (const { topic } of request.places) access.authorize(call.principal, "consume", topic);
-      coordinator.requireIdle("reset", request.group);
-      await resetWork(home, request);
+    this.handleGroup(resetWorkMethod, async (home, coordinator, { group, places }, call) => {
+      for (const { topic } of places) access.authorize(call.principal, "consume", topic);
+      coordinator.requireIdle("reset", group);
+      await runAtHome(home, { kind: "reset", group, places });
       return {};
     });
     this.handleGroup(saveLaneMethod, (home, _, request) => savedLaneOf(home, request));
@@ -215,7 +220,7 @@ export class Homes {
 
   /** Groups are looked after though nobody asks for them. */
   private look(): void {
-    for (const [home, { term }] of this.led) if (!leadsIn(home, term)) this.end(home);
+    for (const [home, { term }] of this.led) if (!home.leadsIn(term)) this.end(home);
     for (const home of this.options.homes()) {
       if (!home?.replica.isLeader || this.led.has(home)) continue;
       // It may be deposed meanwhile.
@@ -234,7 +239,7 @@ export class Homes {
   /** The positions in the homes that are led here, for those who look for superfluous ones. */
   *kept(): Iterable<KeptTables> {
     for (const [led, { term, positions }] of this.led) {
-      if (!leadsIn(led, term)) continue;
+      if (!led.leadsIn(term)) continue;
       for (const { groups, consumers, ...place } of led.home!.positions.all()) {
         yield {
           groups: groups.generations(),
@@ -248,7 +253,7 @@ export class Homes {
   /** Forgets what groups had in partitions that do not exist any more: their ids never return. */
   async forgetDeleted(): Promise<void> {
     for (const [led, { term, positions }] of this.led) {
-      if (!leadsIn(led, term)) continue;
+      if (!led.leadsIn(term)) continue;
       const lanes = led.home!.list().flatMap(({ lanes }) => [...lanes.values()]);
       const places = [...led.home!.positions.all(), ...lanes];
       const isThere = await Promise.all(places.map((place) => this.seemsThere(place)));
@@ -345,7 +350,7 @@ export class Homes {
     return led.work ??= this.newCoordinator(home, led.term);
   }
 
-  /** What all who decide in one leadership of a home work with. */
+  /** What the keepers of one leadership of a home share. */
   private contextOf(home: ServedPartition, term: number) {
     const { replica } = home;
     return {
@@ -354,7 +359,7 @@ export class Homes {
       machine: home.home!,
       home: home.partition,
       term,
-      isOver: () => !leadsIn(home, term),
+      isOver: () => !home.leadsIn(term),
       stampMs: () => replica.stampMs(),
       propose: (command: Uint8Array) => replica.propose(command),
     };
@@ -419,10 +424,6 @@ export class Homes {
   }
 }
 
-function leadsIn({ replica }: ServedPartition, term: number): boolean {
-  return replica.isLeader && replica.raft.term === term;
-}
-
 /** The home's state, with the positions in a partition, as new as any that was acknowledged before. */
 async function knowing(home: ServedPartition, led: Led, place: Place): Promise<GroupMachine> {
   await led.positions.know(place);
@@ -442,7 +443,7 @@ async function positionAt(
   return { kept: kept && { ...kept, undecided }, ...ofConsumer };
 }
 
-/** The offsets of groups in a partition, for who asks their home. */
+/** The offsets of groups in a partition, as their home serves them. */
 function offsetsIn(home: ServedPartition, led: Led, place: Place): GroupOffsets {
   return {
     label: `${place.topic}/${place.partition}`,
@@ -452,7 +453,7 @@ function offsetsIn(home: ServedPartition, led: Led, place: Place): GroupOffsets 
       if (command.kind === "claim") {
         requireNoWork(home.home!.group(command.group) !== undefined, command.group);
         const { members } = await knowing(home, led, place);
-        // Who has the partition has claimed it by that, and only reads where the group is.
+        // The partition's owner has claimed it already, and only reads the group's offset.
         if (members.isOwner(place.groupId, command)) return groupAnswer.encode({ offset: null });
       }
       return await move(led.positions, place, command);

@@ -10,7 +10,8 @@
  * so no more.
  */
 
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
+import type { LogFields } from "../../base/logger.ts";
 import type { LogId, Membership } from "../../consensus/raft/types.ts";
 import type { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
 import { isDiskFull } from "../../consensus/storage/disk.ts";
@@ -25,23 +26,21 @@ import {
   syncNames,
   TEMPORARY_SUFFIX,
 } from "../../consensus/storage/layout.ts";
+import { firstMembership } from "../../consensus/storage/log_copy.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
+import { NO_MEMBERS } from "../../consensus/raft/membership.ts";
 import type { HeartbeatBrokerRequest } from "../protocol/mod.ts";
 import {
   type HostingNotes,
+  labelOf,
   notesOfLost,
   raftGroup,
   readNotes,
-  requireRoom,
-  wasRemoved,
   writeNotes,
 } from "./hosting_notes.ts";
-import { type Made, NewReplicas } from "./new_replicas.ts";
-import { ReplicaFiles, type ReplicaFilesOptions } from "./replica_files.ts";
+import { ReplicaFiles, type ReplicaFilesOptions, unless } from "./replica_files.ts";
 import { type ReplicaStartOptions, startReplica } from "./replica_start.ts";
 import type { Hosted, PartitionIdentity, ServedPartition } from "./served_partition.ts";
-
-export type { Hosted };
 
 export interface HostingOptions extends ReplicaFilesOptions, ReplicaStartOptions {
   /** A layer of `disk`. */
@@ -56,9 +55,18 @@ export interface Beginning extends PartitionIdentity {
   readonly rejoinFence: LogId;
 }
 
+/** A replica that has its files and does not take part yet. A crash leaves them without a name. */
+interface Made {
+  readonly hosted: Hosted;
+  readonly store: LogStore;
+  /** The replica whose place it takes. */
+  readonly outlived: Hosted | null;
+}
+
 export class Hosting {
   private readonly groups = new Map<string, Hosted>();
-  private readonly fresh: NewReplicas;
+  private readonly made: Made[] = [];
+  private admission: Promise<void> = Promise.resolve();
   /** Highest number of a group directory. */
   private lastNumber = 0;
   /** How many replicas were closed since the start. */
@@ -67,7 +75,6 @@ export class Hosting {
 
   constructor(private readonly options: HostingOptions) {
     this.files = new ReplicaFiles(options);
-    this.fresh = new NewReplicas(options.disk, options.syncs, this.files);
   }
 
   /** What lies on the disk for a group; undefined where nothing does. */
@@ -77,7 +84,7 @@ export class Hosting {
 
   /** Replicas that were made and do not take part yet. */
   get waiting(): number {
-    return this.fresh.count;
+    return this.made.length;
   }
 
   get size(): number {
@@ -123,7 +130,10 @@ export class Hosting {
    */
   openAll(): void {
     const { disk, identity } = this.options;
-    this.removeUnfinished();
+    // Copies that were not finished: no group counts on them yet.
+    for (const name of disk.list(GROUPS_DIRECTORY)) {
+      if (name.endsWith(TEMPORARY_SUFFIX)) this.files.remove(joinPath(GROUPS_DIRECTORY, name));
+    }
     // Names that a killed process left may be in the system's cache only; from here on they count.
     // The directory of each log is synced when the log is opened.
     if (groupNumbers(disk).length > 0) syncNames(disk, GROUPS_DIRECTORY);
@@ -168,14 +178,6 @@ export class Hosting {
     for (const hosted of all) this.close(hosted, true);
     this.files.endFirstTerms(all);
     for (const hosted of all) this.tryOpen(hosted);
-  }
-
-  /** Copies that were not finished: no group counts on them yet. */
-  private removeUnfinished(): void {
-    const { disk } = this.options;
-    for (const name of disk.list(GROUPS_DIRECTORY)) {
-      if (name.endsWith(TEMPORARY_SUFFIX)) this.files.remove(joinPath(GROUPS_DIRECTORY, name));
-    }
   }
 
   /** Of two replicas of one group the newer life counts; the older one is set aside. */
@@ -281,21 +283,55 @@ export class Hosting {
   }
 
   /** Makes a replica, which takes part after the next {@link admit}. Throws `disk_full`. */
-  make({ bootstrap, ...beginning }: Beginning, outlived: Hosted | null = null): void {
-    this.fresh.make(this.newPlace(beginning), bootstrap, outlived);
+  make(beginning: Beginning, outlived: Hosted | null = null): void {
+    const { disk, syncs } = this.options;
+    const hosted = this.newPlace(beginning);
+    const { directory, notes } = hosted;
+    const members = beginning.bootstrap ?? NO_MEMBERS;
+    syncs.defer(() => {
+      let store: LogStore | null = null;
+      try {
+        disk.makeDirectory(directory);
+        store = this.files.openStore(directory, raftGroup(notes), members);
+        writeNotes(disk, directory, notes);
+        this.made.push({ hosted, store, outlived });
+      } catch (thrown) {
+        store?.close();
+        this.files.remove(directory);
+        throw thrown;
+      }
+    });
   }
 
   /**
-   * Makes the new replicas durable, names them in the identity file and starts them. Those that are
-   * not `wanted` any more by then are removed. Throws `disk_full`.
+   * Makes the new replicas durable together, names them in the identity file and starts them; one call
+   * after the other. Those that are not `wanted` any more by then are removed. Throws `disk_full`.
    */
   admit(wanted: (notes: HostingNotes) => boolean = () => true): Promise<void> {
     const isDue = ({ hosted: { notes }, outlived }: Made) =>
       this.groups.get(notes.groupId) === (outlived ?? undefined) && wanted(notes);
-    return this.fresh.admit((made) => {
-      this.fresh.drop(made.filter((one) => !isDue(one)));
+    const admission = this.admission.then(async () => {
+      const made = this.made.splice(0);
+      if (made.length === 0) return;
+      try {
+        await this.options.syncs.settle();
+      } catch (thrown) {
+        this.drop(made);
+        throw thrown;
+      }
+      this.drop(made.filter((one) => !isDue(one)));
       this.start(made.filter(isDue));
     });
+    this.admission = admission.catch(() => {});
+    return admission;
+  }
+
+  /** Removes what was made and is not named; what it should replace stays. */
+  private drop(made: readonly Made[]): void {
+    for (const { hosted, store } of made) {
+      store.close();
+      this.files.remove(hosted.directory);
+    }
   }
 
   private start(admitted: readonly Made[]): void {
@@ -312,17 +348,14 @@ export class Hosting {
       for (const { outlived } of admitted) {
         if (outlived !== null) this.groups.set(outlived.notes.groupId, outlived);
       }
-      this.fresh.drop(admitted);
+      this.drop(admitted);
       throw thrown;
     }
     for (const { hosted } of admitted) this.groups.set(hosted.notes.groupId, hosted);
     for (const { hosted, store, outlived } of admitted) {
-      this.startReplica(hosted, store);
+      hosted.partition = startReplica(hosted.notes, store, this.options);
       if (outlived !== null) this.files.setAside(outlived);
-      this.options.logger.info("hosting a new replica", {
-        partition: `${hosted.notes.topic}/${hosted.notes.partition}`,
-        group: raftGroup(hosted.notes),
-      });
+      this.options.logger.info("hosting a new replica", logFields(hosted.notes));
     }
   }
 
@@ -331,28 +364,23 @@ export class Hosting {
    * left here. It is held as quarantined, so that its group lets it begin again (`rebuilding.ts`).
    */
   recordLost(lost: PartitionIdentity): void {
-    const { disk, identity } = this.options;
-    this.lastNumber += 1;
-    const directory = groupDirectory(this.lastNumber);
+    const { disk, identity, logger } = this.options;
     const { topic, partition } = lost;
     const notes = { ...notesOfLost(raftGroup(lost), identity.replicaId), topic, partition };
-    const hosted: Hosted = { number: this.lastNumber, directory, notes, partition: null };
-    makeDurableDirectory(disk, directory);
-    writeNotes(disk, directory, notes);
+    const hosted = { ...this.newPlace(notes), notes };
+    makeDurableDirectory(disk, hosted.directory);
+    writeNotes(disk, hosted.directory, notes);
     this.groups.set(lost.groupId, hosted);
     this.nameHosted();
-    this.options.logger.error("a replica that was hosted here is gone: it has to be rebuilt", {
-      partition: `${topic}/${partition}`,
-      group: raftGroup(lost),
-    });
+    logger.error("a replica that was hosted here is gone: it has to be rebuilt", logFields(lost));
   }
 
   private newPlace(beginning: Omit<Beginning, "bootstrap">): Hosted {
-    this.lastNumber += 1;
-    const directory = groupDirectory(this.lastNumber);
-    const replica = this.options.identity.replicaId;
-    const notes: HostingNotes = { ...beginning, state: "open", replica };
-    return { number: this.lastNumber, directory, notes, partition: null };
+    const { groupId, epoch, topic, partition, assignedVersion, rejoinFence } = beginning;
+    const begun = { groupId, epoch, topic, partition, assignedVersion, rejoinFence };
+    const notes = { ...begun, state: "open", replica: this.options.identity.replicaId } as const;
+    const number = this.lastNumber += 1;
+    return { number, directory: groupDirectory(number), notes, partition: null };
   }
 
   /**
@@ -365,19 +393,27 @@ export class Hosting {
     copy: (from: LogStore, to: LogStore) => Promise<void>,
   ): Promise<void> {
     const { disk } = this.options;
+    const cannotCopy = (code: ErrorCode, state: string) =>
+      new TrilogError(code, `Cannot copy the log of ${beginning.groupId}: ${state}`);
     this.close(outlived, true);
-    const { bootstrap, ...begun } = beginning;
-    const hosted = this.newPlace(begun);
+    const hosted = this.newPlace(beginning);
     const unfinished = hosted.directory + TEMPORARY_SUFFIX;
-    const from = this.files.openStore(outlived.directory, raftGroup(outlived.notes), null);
+    const from = this.files.openStore(outlived.directory, raftGroup(outlived.notes));
     let to: LogStore | null = null;
     try {
-      requireRoom(disk, from.bytes(), beginning);
+      // Without room the copy would fill the disk, again and again.
+      const [bytes, freeBytes] = [from.bytes(), disk.freeBytes() ?? Infinity];
+      if (freeBytes < bytes) {
+        throw cannotCopy("disk_full", `it has ${bytes} bytes, and ${freeBytes} are free`);
+      }
       disk.makeDirectory(unfinished);
-      to = this.files.openCopy(from, unfinished, hosted.notes, bootstrap!);
+      const members = firstMembership(from, beginning.bootstrap!);
+      to = this.files.openStore(unfinished, raftGroup(beginning), members);
       await copy(from, to);
       // The topic may have been deleted meanwhile, and its tombstone is not repeated.
-      if (this.groups.get(beginning.groupId) !== outlived) throw wasRemoved(beginning);
+      if (this.groups.get(beginning.groupId) !== outlived) {
+        throw cannotCopy("unknown_group", "its replica was removed meanwhile");
+      }
       to.close();
       to = null;
       writeNotes(disk, unfinished, hosted.notes);
@@ -416,8 +452,8 @@ export class Hosting {
     if (hosted.partition !== null || hosted.notes.state !== "open") return;
     let store: LogStore | null = null;
     try {
-      store = this.files.openStore(hosted.directory, raftGroup(hosted.notes), null);
-      this.startReplica(hosted, store);
+      store = this.files.openStore(hosted.directory, raftGroup(hosted.notes));
+      hosted.partition = startReplica(hosted.notes, store, this.options);
     } catch (thrown) {
       store?.close();
       const error = toTrilogError(thrown);
@@ -432,9 +468,8 @@ export class Hosting {
       this.open(hosted);
     } catch (thrown) {
       if (!isDiskFull(thrown)) throw thrown;
-      const { topic, partition } = hosted.notes;
       this.options.logger.warn("the disk is full: a replica waits to be opened", {
-        partition: `${topic}/${partition}`,
+        partition: labelOf(hosted.notes),
         directory: hosted.directory,
       });
     }
@@ -445,15 +480,13 @@ export class Hosting {
     this.close(hosted);
     this.files.note(hosted, "quarantined");
     this.options.logger.error("a replica is quarantined until its group lets it begin again", {
-      partition: `${hosted.notes.topic}/${hosted.notes.partition}`,
+      partition: labelOf(hosted.notes),
       directory: hosted.directory,
       reason: reason.message,
     });
   }
 
-  /**
-   * A quarantined replica begins again, blank; the old files are set aside when the new ones count.
-   */
+  /** A quarantined replica begins again, blank; the old files are set aside when the new ones count. */
   async beginAgain(quarantined: Hosted, beginning: Beginning): Promise<void> {
     this.make(beginning, quarantined);
     await this.admit();
@@ -478,10 +511,7 @@ export class Hosting {
     this.files.remove(hosted.directory);
     // The removal has made room. A group that is still named would be taken for one that was lost.
     this.tryNameHosted();
-    this.options.logger.info("removed a replica", {
-      partition: `${hosted.notes.topic}/${hosted.notes.partition}`,
-      group: raftGroup(hosted.notes),
-    });
+    this.options.logger.info("removed a replica", logFields(hosted.notes));
   }
 
   /** The replica of a Raft group, as the host calls it. */
@@ -492,14 +522,10 @@ export class Hosting {
 
   /** Where nothing new takes part a full disk is no hindrance: the next change names the rest. */
   private tryNameHosted(): void {
-    try {
-      this.nameHosted();
-    } catch (thrown) {
-      if (toTrilogError(thrown).code !== "disk_full") throw thrown;
-    }
+    unless("disk_full", () => this.nameHosted());
   }
+}
 
-  private startReplica(hosted: Hosted, store: LogStore): void {
-    hosted.partition = startReplica(hosted.notes, store, this.options);
-  }
+function logFields(replica: PartitionIdentity): LogFields {
+  return { partition: labelOf(replica), group: raftGroup(replica) };
 }

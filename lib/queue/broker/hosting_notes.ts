@@ -41,7 +41,6 @@
  */
 
 import * as t from "../../base/codec.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
 import type { LogId } from "../../consensus/raft/types.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
@@ -94,9 +93,7 @@ export function writeNotes(disk: Disk, directory: string, notes: HostingNotes): 
   replaceFile(disk, directory, NOTES_FILE, bytes);
 }
 
-/**
- * The name under which a group's log is stored and its messages travel: other epochs are others.
- */
+/** The name under which a group's log is stored and its messages travel: other epochs are others. */
 export function raftGroup({ groupId, epoch }: { groupId: string; epoch: number }): string {
   return `${groupId}@${epoch}`;
 }
@@ -116,16 +113,7 @@ export function notesOfLost(group: string, replica: string): HostingNotes {
   };
 }
 
-/** Why a replica is not copied into another epoch. */
-export function wasRemoved({ groupId }: { readonly groupId: string }): TrilogError {
-  const state = "its replica was removed meanwhile";
-  return new TrilogError("unknown_group", `Cannot copy the log of ${groupId}: ${state}`);
-}
-
-/** Throws `disk_full` where the disk has no room for the copy: it would fill it, again and again. */
-export function requireRoom(disk: Disk, bytes: number, { groupId }: { groupId: string }): void {
-  const freeBytes = disk.freeBytes() ?? Infinity;
-  if (freeBytes >= bytes) return;
-  const state = `it has ${bytes} bytes, and ${freeBytes} are free`;
-  throw new TrilogError("disk_full", `Cannot copy the log of ${groupId}: ${state}`);
+/** `TOPIC/PARTITION`, for people. */
+export function labelOf({ topic, partition }: { topic: string; partition: number }): string {
+  return `${topic}/${partition}`;
 }

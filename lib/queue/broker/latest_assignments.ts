@@ -2,7 +2,8 @@
 
 import { formerName } from "../../consensus/node/member_plan.ts";
 import type { NodeInfo, ReplicaId } from "../../consensus/raft/types.ts";
-import type { AssignedReplica, Assignments, CompactionSettings, Peer } from "../protocol/mod.ts";
+import type { AssignedReplica, Assignments, Peer } from "../protocol/mod.ts";
+import { labelOf } from "./hosting_notes.ts";
 
 const NONE: Assignments = { version: 0, replicas: [], tombstones: [], peers: [], superseded: [] };
 
@@ -11,8 +12,8 @@ export class LatestAssignments {
   current: Assignments = NONE;
   private peers = new Map<ReplicaId, Peer>();
   private wanted = new Map<string, AssignedReplica>();
-  /** Groups of what is wanted here, by `TOPIC/PARTITION`. */
-  private groupIds = new Map<string, string>();
+  /** The same by `TOPIC/PARTITION`. */
+  private byLabel = new Map<string, AssignedReplica>();
 
   get version(): number {
     return this.current.version;
@@ -24,9 +25,7 @@ export class LatestAssignments {
     this.current = assignments;
     this.peers = new Map(assignments.peers.map((peer) => [peer.replicaId, peer]));
     this.wanted = new Map(assignments.replicas.map((replica) => [replica.groupId, replica]));
-    this.groupIds = new Map(
-      assignments.replicas.map((one) => [`${one.topic}/${one.partition}`, one.groupId]),
-    );
+    this.byLabel = new Map(assignments.replicas.map((replica) => [labelOf(replica), replica]));
     return true;
   }
 
@@ -35,14 +34,9 @@ export class LatestAssignments {
     return this.wanted.get(groupId);
   }
 
-  /** How a partition is compacted by key; null: it is not, or it is not known yet. */
-  compactionOf(groupId: string): CompactionSettings | null {
-    return this.replica(groupId)?.compaction ?? null;
-  }
-
-  /** The group of a topic's partition of which a replica is wanted here; undefined without one. */
-  groupOf(topic: string, partition: number): string | undefined {
-    return this.groupIds.get(`${topic}/${partition}`);
+  /** The same for a topic's partition. */
+  replicaOf(topic: string, partition: number): AssignedReplica | undefined {
+    return this.byLabel.get(`${topic}/${partition}`);
   }
 
   /** Address of a broker, as the managers have it. */

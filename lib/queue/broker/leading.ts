@@ -1,8 +1,5 @@
-/**
- * The leader's view of its group: for the managers, and for its own next step.
- */
+/** The leader's view of its group: for the managers, and for its own next step. */
 
-import type { LedPartition } from "../protocol/mod.ts";
 import type { RaftStatus, ReplicaId } from "../../consensus/raft/types.ts";
 import type { Leading } from "./reconcile.ts";
 import type { ServedPartition } from "./served_partition.ts";
@@ -13,7 +10,7 @@ const NEARLY_ALL_ENTRIES = 500;
 const ANSWERING_TIMEOUTS = 3;
 
 /** The newest committed membership that is not joint, as last seen. */
-export interface SettledMembership {
+interface SettledMembership {
   readonly index: number;
   readonly voters: readonly ReplicaId[];
 }
@@ -56,23 +53,4 @@ export function settledOf(status: RaftStatus): SettledMembership | null {
   const { membership, membershipIndex, commit, firstIndex } = status;
   if (membershipIndex > commit || membership.outgoing.length > 0) return null;
   return { index: membershipIndex || Math.max(1, firstIndex - 1), voters: membership.voters };
-}
-
-/** The report of a partition that is led here. */
-export function ledReport(
-  partition: ServedPartition,
-  term: number,
-  settled: SettledMembership | null,
-): LedPartition {
-  const { groupId, epoch, machine, replica } = partition;
-  return {
-    groupId,
-    epoch,
-    term,
-    membershipIndex: settled?.index ?? 0,
-    voters: settled?.voters ?? [],
-    startOffset: machine.startOffset,
-    endOffset: machine.endOffset,
-    sizeBytes: replica.store.bytes(),
-  };
 }

@@ -15,14 +15,6 @@ import type { Homes } from "./homes.ts";
 import type { KeptTables, Positions } from "./positions.ts";
 import type { ServedPartition } from "./served_partition.ts";
 
-export interface OffsetCleaningOptions {
-  readonly queue: Pick<Client, "managers" | "groups">;
-  readonly partitions: () => Iterable<ServedPartition>;
-  readonly positions: Positions;
-  readonly homes: Pick<Homes, "kept" | "forgetDeleted">;
-  readonly logger: Logger;
-}
-
 /** Groups or consumers that one request asks about. */
 const AT_ONCE = 1_000;
 /** Deletions in one partition in a round; the next round goes on. */
@@ -39,14 +31,18 @@ interface FormerGroups {
 export class OffsetCleaning {
   private busy = false;
 
-  constructor(private readonly options: OffsetCleaningOptions) {}
+  constructor(
+    private readonly queue: Pick<Client, "managers" | "groups">,
+    private readonly positions: Positions,
+    private readonly homes: Pick<Homes, "kept" | "forgetDeleted">,
+    private readonly logger: Logger,
+  ) {}
 
   /** One round; call it every few seconds. Never rejects; without managers it does nothing. */
-  async clean(): Promise<void> {
+  async clean(led: readonly ServedPartition[]): Promise<void> {
     if (this.busy) return;
     this.busy = true;
-    const { positions, homes, logger } = this.options;
-    const led = [...this.options.partitions()].filter(({ replica }) => replica.isLeader);
+    const { positions, homes, logger } = this;
     const keeping = led.filter(({ machine }) => machine.positionsLeft !== null);
     const acts = [
       () => led.length === 0 ? Promise.resolve() : positions.prepare(),
@@ -71,7 +67,7 @@ export class OffsetCleaning {
 
   /** In these partitions, and in the homes that are led here. */
   private *kept(keeping: readonly ServedPartition[]): Iterable<KeptTables> {
-    const { positions, homes } = this.options;
+    const { positions, homes } = this;
     for (const partition of keeping) {
       const { positionsLeft } = partition.machine;
       if (positionsLeft === null) continue;
@@ -103,8 +99,7 @@ export class OffsetCleaning {
     const below = new Map<string, number>();
     const invented = new Set<string>();
     for (const groups of parts(asked)) {
-      const { queue } = this.options;
-      const answer = await queue.groups.request(deletedGroupsMethod, { groups }, REQUEST_MS);
+      const answer = await this.queue.groups.request(deletedGroupsMethod, { groups }, REQUEST_MS);
       for (const one of answer.groups) below.set(one.group, one.below);
       for (const { group, generation } of answer.invented) invented.add(`${group} ${generation}`);
     }
@@ -112,11 +107,10 @@ export class OffsetCleaning {
   }
 
   private async unknownConsumers(kept: readonly KeptTables[]): Promise<ReadonlySet<number>> {
-    const stored = new Set<number>();
-    for (const { consumers } of kept) for (const id of consumers) stored.add(id);
+    const stored = new Set(kept.flatMap(({ consumers }) => [...consumers]));
     const unknown = new Set<number>();
     for (const consumers of parts([...stored])) {
-      const { managers } = this.options.queue;
+      const { managers } = this.queue;
       const answer = await managers.request(unknownConsumersMethod, { consumers }, REQUEST_MS);
       for (const id of answer.consumers) unknown.add(id);
     }

@@ -190,17 +190,11 @@ export class Positions {
       if (areMoved(partition) || this.ready) moved.push(groupId);
       if (!areMoved(partition)) shown.set(groupId, { ...shownIn(machine.positionsLeft), work: [] });
     }
-    if (moved.length === 0 || this.homes === null) return shown;
-    const take = async (home: number) => {
-      const bounds = { deadlineMs: REQUEST_MS };
-      const request = { groupIds: moved };
-      const answer = await this.homes!.partitionRequest(
-        HOMES_TOPIC,
-        home,
-        positionsMethod,
-        request,
-        bounds,
-      );
+    const { homes } = this;
+    if (moved.length === 0 || homes === null) return shown;
+    const [asked, bounds] = [{ groupIds: moved }, { deadlineMs: REQUEST_MS }];
+    const take = async (at: number) => {
+      const answer = await homes.partitionRequest(HOMES_TOPIC, at, positionsMethod, asked, bounds);
       for (const { groupId, groups, consumers, work } of answer.partitions) {
         const before = shown.get(groupId) ?? { groups: [], consumers: [], work: [] };
         shown.set(groupId, {
@@ -311,9 +305,6 @@ async function committedOffsets(partition: ServedPartition): Promise<StatedOffse
 async function statedOffsets({ machine, replica }: ServedPartition): Promise<StatedOffsets> {
   await replica.readBarrier();
   const { startOffset, endOffset } = machine;
-  return {
-    startOffset,
-    endOffset,
-    missing: machine.missingOffsets.filter(({ to }) => to > startOffset),
-  };
+  const missing = machine.missingOffsets.filter(({ to }) => to > startOffset);
+  return { startOffset, endOffset, missing };
 }

@@ -18,15 +18,28 @@
 import * as t from "../../base/codec.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { askMethod } from "../protocol/calls.ts";
+import { askMethod, type Calls } from "../protocol/calls.ts";
 import type { AssignedReplica } from "../protocol/mod.ts";
 import { method, partitionFields } from "../protocol/method.ts";
 import type { RemoteIdentity } from "../../consensus/net/handshake.ts";
-import type { LogId, RaftStatus, ReplicaId } from "../../consensus/raft/types.ts";
-import type { Hosted } from "./hosting.ts";
+import type { LogId, NodeInfo, RaftStatus, ReplicaId } from "../../consensus/raft/types.ts";
 import { settledOf } from "./leading.ts";
-import type { BrokerContext } from "./replica_work.ts";
-import type { ServedPartition } from "./served_partition.ts";
+import type { Hosted, ServedPartition } from "./served_partition.ts";
+import type { Hosting } from "./hosting.ts";
+import type { LatestAssignments } from "./latest_assignments.ts";
+
+/** What a broker has for the work that gives a replica a new beginning. */
+export interface BrokerContext {
+  /** This broker's replica id. */
+  readonly self: ReplicaId;
+  /** This broker as a member of a group. */
+  readonly node: () => NodeInfo;
+  readonly hosting: Hosting;
+  readonly assignments: LatestAssignments;
+  /** Calls to other brokers. */
+  readonly caller: Calls;
+  readonly clock: Clock;
+}
 
 /** A broker asks a partition's leader to remove the broker's own replica; answers the rejoin fence. */
 export const releaseMethod = method(
@@ -57,7 +70,7 @@ export function releaseFor(
 }
 
 /** The leader's side: removes `asker` from the group and says from where on it may return. */
-export async function release(
+async function release(
   partition: ServedPartition,
   asker: ReplicaId,
   clock: Clock,
@@ -119,19 +132,11 @@ export async function rebuild(
 ): Promise<void> {
   const { hosting, assignments } = context;
   // A tombstone that comes while the leader is asked is about the new replica, too.
-  const { version } = assignments;
+  const { version: assignedVersion } = assignments;
   // Asked again while the disk has no room, the group would change its members again and again.
   const rejoinFence = hosted.letGoAt ??= await askLeader(context, assigned);
   if (hosting.get(assigned.groupId) !== hosted) return;
-  await hosting.beginAgain(hosted, {
-    groupId: assigned.groupId,
-    epoch: assigned.epoch,
-    topic: assigned.topic,
-    partition: assigned.partition,
-    bootstrap: null,
-    assignedVersion: version,
-    rejoinFence,
-  });
+  await hosting.beginAgain(hosted, { ...assigned, bootstrap: null, assignedVersion, rejoinFence });
 }
 
 /** Asks one after the other, the one that was named as the leader next. */

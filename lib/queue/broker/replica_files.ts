@@ -1,6 +1,6 @@
 /** Files of the replicas on a broker's disk: opened, noted, set aside and removed. */
 
-import { toTrilogError } from "../../base/errors.ts";
+import { type ErrorCode, toTrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Membership } from "../../consensus/raft/types.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
@@ -12,16 +12,17 @@ import {
   nextSetAsideDirectory,
 } from "../../consensus/storage/layout.ts";
 import { endFirstTerms } from "../../consensus/storage/first_terms.ts";
-import { firstMembership } from "../../consensus/storage/log_copy.ts";
 import { openSegmentLog } from "../../consensus/storage/segment_log.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
 import {
   type HostingNotes,
   type HostingState,
+  labelOf,
   raftGroup,
   readNotes,
   writeNotes,
 } from "./hosting_notes.ts";
+import type { Hosted } from "./served_partition.ts";
 
 export interface ReplicaFilesOptions {
   readonly disk: Disk;
@@ -34,16 +35,12 @@ export interface ReplicaFilesOptions {
   readonly logger: Logger;
 }
 
-/** A directory with the notes that are known of it. */
-interface Place {
-  readonly directory: string;
-  notes: HostingNotes;
-}
+type Place = Pick<Hosted, "directory" | "notes">;
 
 export class ReplicaFiles {
   constructor(private readonly options: ReplicaFilesOptions) {}
 
-  openStore(directory: string, group: string, bootstrap: Membership | null): LogStore {
+  openStore(directory: string, group: string, bootstrap: Membership | null = null): LogStore {
     const { disk, logger, segmentBytes, identity } = this.options;
     return openSegmentLog(disk, {
       identity: { cluster: identity.cluster!, group, replica: identity.replicaId },
@@ -56,60 +53,38 @@ export class ReplicaFiles {
 
   /** For logs that only the first release has written to: `first_terms.ts`. */
   endFirstTerms(places: Iterable<Place>): void {
-    for (const place of places) if (place.notes.state === "open") this.endFirstTermsOf(place);
-  }
-
-  /** A log that has rotted is found so again when it is opened. */
-  private endFirstTermsOf({ directory, notes }: Place): void {
-    let store: LogStore | null = null;
-    try {
-      store = this.openStore(directory, raftGroup(notes), null);
-      endFirstTerms(store);
-    } catch (thrown) {
-      if (toTrilogError(thrown).code !== "corrupt") throw thrown;
-    } finally {
-      store?.close();
-    }
-  }
-
-  /** The empty log that a copy of `from` is made in. */
-  openCopy(from: LogStore, directory: string, notes: HostingNotes, members: Membership): LogStore {
-    return this.openStore(directory, raftGroup(notes), firstMembership(from, members));
-  }
-
-  /** The notes on a directory; null where there are none that can be read. */
-  tryReadNotes(directory: string): HostingNotes | null {
-    try {
-      return readNotes(this.options.disk, directory);
-    } catch (thrown) {
-      if (toTrilogError(thrown).code !== "corrupt") throw thrown;
-      return null;
+    for (const { directory, notes } of places) {
+      if (notes.state === "open") this.tryWithLog(directory, raftGroup(notes), endFirstTerms);
     }
   }
 
   /** Whether a log was made and never used: its replica has neither voted nor stored anything. */
   isUntouched(directory: string, group: string): boolean {
-    try {
-      const store = this.openStore(directory, group, null);
-      const { hardState, last } = store.recovered;
-      store.close();
-      return hardState.term === 0 && last.index === 0;
-    } catch (thrown) {
-      if (toTrilogError(thrown).code !== "corrupt") throw thrown;
-      return false;
-    }
+    const recovered = this.tryWithLog(directory, group, (store) => store.recovered);
+    return recovered?.hardState.term === 0 && recovered.last.index === 0;
   }
 
-  /**
-   * A full disk does not keep a replica from being quarantined or removed: it is found so again.
-   */
+  /** Null for a log that has rotted: it is found so again when it is opened. */
+  private tryWithLog<T>(directory: string, group: string, use: (store: LogStore) => T): T | null {
+    return unless("corrupt", () => {
+      const store = this.openStore(directory, group);
+      try {
+        return use(store);
+      } finally {
+        store.close();
+      }
+    });
+  }
+
+  /** The notes on a directory; null where there are none that can be read. */
+  tryReadNotes(directory: string): HostingNotes | null {
+    return unless("corrupt", () => readNotes(this.options.disk, directory));
+  }
+
+  /** A full disk does not keep a replica from being quarantined or removed: it is found so again. */
   note(hosted: Place, state: HostingState): void {
     hosted.notes = { ...hosted.notes, state };
-    try {
-      writeNotes(this.options.disk, hosted.directory, hosted.notes);
-    } catch (thrown) {
-      if (toTrilogError(thrown).code !== "disk_full") throw thrown;
-    }
+    unless("disk_full", () => writeNotes(this.options.disk, hosted.directory, hosted.notes));
   }
 
   /** Keeps the files of a replica that takes part no more. */
@@ -121,7 +96,7 @@ export class ReplicaFiles {
     disk.syncDirectory(joinPath(aside, GROUPS_DIRECTORY));
     disk.syncDirectory(GROUPS_DIRECTORY);
     logger.warn("the files of an outlived replica were set aside", {
-      partition: `${notes.topic}/${notes.partition}`,
+      partition: labelOf(notes),
       directory: aside,
     });
   }
@@ -130,5 +105,15 @@ export class ReplicaFiles {
   remove(directory: string): void {
     this.options.disk.remove(directory);
     this.options.disk.syncDirectory(GROUPS_DIRECTORY);
+  }
+}
+
+/** What `act` returns; null where it fails with this code. */
+export function unless<T>(code: ErrorCode, act: () => T): T | null {
+  try {
+    return act();
+  } catch (thrown) {
+    if (toTrilogError(thrown).code !== code) throw thrown;
+    return null;
   }
 }

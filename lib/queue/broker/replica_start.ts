@@ -18,7 +18,7 @@ export interface ReplicaStartOptions {
   readonly clock: Clock;
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
-  readonly assignments: Pick<LatestAssignments, "compactionOf">;
+  readonly assignments: Pick<LatestAssignments, "replica">;
   /** Without it no partition takes part in transactions. */
   readonly coordinators?: Coordinators;
 }
@@ -48,7 +48,7 @@ export function startReplica(
     rejoinFence: notes.rejoinFence.term === 0 ? undefined : notes.rejoinFence,
   });
   const partition = new ServedPartition(notes, machine, replica, options.clock, home);
-  partition.compaction = () => options.assignments.compactionOf(notes.groupId);
+  partition.compaction = () => options.assignments.replica(notes.groupId)?.compaction ?? null;
   if (options.coordinators !== undefined) {
     partition.participation.coordinators = options.coordinators;
   }

@@ -4,19 +4,11 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
-import type { HeartbeatBrokerRequest, LedPartition } from "../protocol/mod.ts";
+import type { LedPartition } from "../protocol/mod.ts";
 import type { Hosting } from "./hosting.ts";
-import { ledReport, settledOf } from "./leading.ts";
+import { settledOf } from "./leading.ts";
 import type { ServedPartition } from "./served_partition.ts";
-
-type Lists = Pick<HeartbeatBrokerRequest, "led" | "hosted">;
-
-export interface ReportsOptions {
-  readonly hosting: Hosting;
-  readonly clock: Clock;
-  /** Changes where a partition has not rested; null while one does not. */
-  readonly activity: () => number | null;
-}
+import type { Lists } from "./heartbeat_lists.ts";
 
 /** All are looked through at least so often: a repair begins, and segments go, while partitions rest. */
 const REPORT_ALL_MS = 15_000;
@@ -30,10 +22,15 @@ export class Reports {
   private last: { readonly lists: Lists; readonly atMs: number; readonly state: string } | null =
     null;
 
-  constructor(private readonly options: ReportsOptions) {}
+  /** `activity`: changes where a partition has not rested; null while one does not. */
+  constructor(
+    private readonly hosting: Hosting,
+    private readonly clock: Clock,
+    private readonly activity: () => number | null,
+  ) {}
 
   lists(): Lists {
-    const { hosting, clock, activity } = this.options;
+    const { hosting, clock, activity } = this;
     const atMs = clock.monotonicMs();
     const active = activity();
     const state = [active, hosting.closings, hosting.size].join();
@@ -48,7 +45,7 @@ export class Reports {
 
   private led(): LedPartition[] {
     const led: LedPartition[] = [];
-    for (const partition of this.options.hosting.served()) {
+    for (const partition of this.hosting.served()) {
       const { replica } = partition;
       if (!replica.isLeader) continue;
       const { quiescent, awakeSinceMs } = replica;
@@ -62,7 +59,10 @@ export class Reports {
       }
       const status = replica.status();
       if (!status.readReady) continue;
-      const report = ledReport(partition, status.term, settledOf(status));
+      const { index: membershipIndex = 0, voters = [] } = settledOf(status) ?? {};
+      const { groupId, epoch, machine: { startOffset, endOffset } } = partition;
+      const extent = { startOffset, endOffset, sizeBytes: replica.store.bytes() };
+      const report = { groupId, epoch, term: status.term, membershipIndex, voters, ...extent };
       if (quiescent) this.atRest.set(partition, { report, awakeSinceMs });
       led.push(report);
     }

@@ -15,10 +15,7 @@
  */
 
 import { Chores } from "../../base/chores.ts";
-import type { Clock } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
-import type { Random } from "../../base/prng.ts";
 import type { TopicSettings } from "../protocol/mod.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { Term } from "../../consensus/raft/types.ts";
@@ -38,17 +35,11 @@ import {
   trustedNowMs,
   watchClock,
 } from "../partition/retention_plan.ts";
-import { Compaction } from "./compaction.ts";
+import { Compaction, type CompactionOptions } from "./compaction.ts";
 import { changeBounds, type ServedPartition } from "./served_partition.ts";
 
 /** Level from which on a partition begins at a message rather than at a batch. */
 const EXACT_SINCE = 2;
-
-export interface RetentionOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly random: Random;
-}
 
 export class Retention {
   readonly compaction: Compaction;
@@ -60,7 +51,7 @@ export class Retention {
   private readonly proposing: Chores;
   private readonly known = new WeakSet<ServedPartition>();
 
-  constructor(private readonly options: RetentionOptions) {
+  constructor(private readonly options: CompactionOptions) {
     this.compaction = new Compaction(options);
     this.proposing = new Chores(options.logger, "could not drop old messages");
   }

@@ -21,12 +21,7 @@ import type { AnswerOf, RequestOf } from "../protocol/method.ts";
 import { Participation } from "./participation.ts";
 import { Trace } from "./tracing.ts";
 
-export interface PartitionIdentity {
-  readonly groupId: string;
-  readonly epoch: number;
-  readonly topic: string;
-  readonly partition: number;
-}
+export type PartitionIdentity = Pick<HostingNotes, "groupId" | "epoch" | "topic" | "partition">;
 
 /** Answers a method in one partition. */
 export type PartitionHandler<M> = (
@@ -44,8 +39,6 @@ export class ServedPartition implements PartitionIdentity {
   readonly epoch: number;
   readonly topic: string;
   readonly partition: number;
-  /** Set for a home of groups, which has no messages. */
-  readonly home: GroupMachine | null;
   /** How its topic is compacted by key, as far as this broker has heard; null: it is not. */
   compaction: () => CompactionSettings | null = () => null;
   /** A change of the membership that this broker asked for is under way. */
@@ -64,9 +57,9 @@ export class ServedPartition implements PartitionIdentity {
     readonly machine: PartitionMachine,
     readonly replica: Replica,
     clock: Clock,
-    home: GroupMachine | null = null,
+    /** Set for a home of groups, which has no messages. */
+    readonly home: GroupMachine | null = null,
   ) {
-    this.home = home;
     this.groupId = identity.groupId;
     this.epoch = identity.epoch;
     this.topic = identity.topic;
@@ -117,9 +110,12 @@ export class ServedPartition implements PartitionIdentity {
     }
     if (this.replica.isLeader) return;
     const leader = this.replica.leaderAddress();
-    throw new TrilogError("not_leader", `Cannot ${act} ${this.label}: ${this.whyNot(leader)}`, {
-      leader,
-    });
+    const message = `Cannot ${act} ${this.label}: ${this.whyNot(leader)}`;
+    throw new TrilogError("not_leader", message, { leader });
+  }
+
+  leadsIn(term: number): boolean {
+    return this.replica.isLeader && this.replica.raft.term === term;
   }
 
   private whyNot(leader: string | undefined): string {

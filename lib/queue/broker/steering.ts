@@ -7,19 +7,22 @@
 import { Chores } from "../../base/chores.ts";
 import { sleep, type Timer } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
+import type { Logger } from "../../base/logger.ts";
 import { every } from "../../base/periodic.ts";
 import type { AssignedReplica, Assignments } from "../protocol/mod.ts";
 import type { Membership, RaftStatus, ReplicaId } from "../../consensus/raft/types.ts";
-import type { Hosted, Hosting } from "./hosting.ts";
-import { leadingOf, type SettledMembership, settledOf } from "./leading.ts";
-import { rebuild } from "./rebuilding.ts";
+import { NO_MEMBERS } from "../../consensus/raft/membership.ts";
+import { leadingOf, settledOf } from "./leading.ts";
+import { type BrokerContext, rebuild } from "./rebuilding.ts";
 import { type Action, type HostedGroup, isReleased, reconcile } from "./reconcile.ts";
-import type { BrokerContext } from "./replica_work.ts";
-import type { ServedPartition } from "./served_partition.ts";
+import type { Hosted, ServedPartition } from "./served_partition.ts";
 import { succeed } from "./succession.ts";
 
 export interface SteeringOptions extends BrokerContext {
+  readonly logger: Logger;
   readonly electionTimeoutMs: number;
+  /** The managers should hear from this broker before its next heartbeat. */
+  readonly onNews: () => void;
   /** The disk has failed while a replica was closed. */
   readonly onFailed: (error: unknown) => void;
 }
@@ -48,7 +51,8 @@ interface Memory {
   /** Term that this replica leads in, or 0. */
   ledTerm: number;
   ledSinceMs: number;
-  settled: SettledMembership;
+  /** Index of the last settled membership that was noticed, or 0. */
+  settledIndex: number;
   transferredMs: number;
 }
 
@@ -86,7 +90,6 @@ export class Steering {
   private toldMs = -Infinity;
   private stopped = false;
   private looks: Timer | null = null;
-  private newsListener: () => void = () => {};
   private readonly rebuilding: Chores;
   private readonly succession: Chores;
 
@@ -94,11 +97,6 @@ export class Steering {
     const { logger } = options;
     this.rebuilding = new Chores(logger, "a rotted replica has to wait for its group");
     this.succession = new Chores(logger, "a replica cannot go on in the next epoch yet", "warn");
-  }
-
-  /** Calls `listener` when the managers should hear from this broker before its next heartbeat. */
-  onNews(listener: () => void): void {
-    this.newsListener = listener;
   }
 
   start(): void {
@@ -137,7 +135,6 @@ export class Steering {
 
   private look(): void {
     const nowMs = this.options.clock.monotonicMs();
-    let news = false;
     const { hosting } = this.options;
     for (const partition of hosting.woken()) this.awake.add(partition);
     if (this.awake.size > 0) this.busyLooks += 1;
@@ -148,12 +145,11 @@ export class Steering {
         continue;
       }
       this.changed.add(partition);
-      news = this.noticeChange(partition, nowMs) || news;
+      if (this.noticeChange(partition, nowMs)) this.hasNews = true;
     }
     // One that was closed may have to begin again.
     if (hosting.closings !== this.closings) this.settledVersion = -1;
     this.closings = hosting.closings;
-    this.hasNews ||= news;
     if (this.tellNews(nowMs) || nowMs - this.reconciledMs >= RECONCILE_MS) this.reconcileSoon();
   }
 
@@ -163,7 +159,7 @@ export class Steering {
     if (!this.hasNews || nowMs - this.toldMs < pauseMs) return false;
     this.hasNews = false;
     this.toldMs = nowMs;
-    this.newsListener();
+    this.options.onNews();
     return true;
   }
 
@@ -196,8 +192,8 @@ export class Steering {
       return false;
     }
     const settled = settledOf(replica.status());
-    if (settled !== null && settled.index !== memory.settled.index) {
-      memory.settled = settled;
+    if (settled !== null && settled.index !== memory.settledIndex) {
+      memory.settledIndex = settled.index;
       news = true;
     }
     return news;
@@ -206,9 +202,7 @@ export class Steering {
   private memoryOf(partition: ServedPartition): Memory {
     let memory = this.memories.get(partition);
     if (memory === undefined) {
-      const { voters } = partition.replica.raft.membership;
-      const settled = { index: 0, voters };
-      memory = { ledTerm: 0, ledSinceMs: 0, settled, transferredMs: -Infinity };
+      memory = { ledTerm: 0, ledSinceMs: 0, settledIndex: 0, transferredMs: -Infinity };
       this.memories.set(partition, memory);
     }
     return memory;
@@ -218,9 +212,7 @@ export class Steering {
     this.reconciledMs = this.options.clock.monotonicMs();
     if (this.running || this.stopped) return;
     this.running = true;
-    this.run().catch(this.options.onFailed).finally(() => {
-      this.running = false;
-    });
+    this.run().catch(this.options.onFailed).finally(() => this.running = false);
   }
 
   /**
@@ -276,7 +268,7 @@ export class Steering {
     const plan = reconcile(self, wanted, this.hostedGroups([...hosting.all()], nowMs));
     this.allDueMs = nowMs + (plan.length === 0 ? RECONCILE_SETTLED_MS : RECONCILE_ALL_MS);
     this.settledVersion = plan.every(isQuick) ? assignments.version : -1;
-    this.closeOutlived(hosting);
+    this.closeOutlived();
     return plan;
   }
 
@@ -357,55 +349,48 @@ export class Steering {
   }
 
   /** A replica of an epoch that was given up must not go on serving; its files stay. */
-  private closeOutlived(hosting: Hosting): void {
+  private closeOutlived(): void {
+    const { hosting, assignments } = this.options;
     for (const hosted of hosting.all()) {
-      const wanted = this.options.assignments.replica(hosted.notes.groupId);
+      const wanted = assignments.replica(hosted.notes.groupId);
       if (wanted !== undefined && wanted.epoch > hosted.notes.epoch) hosting.close(hosted);
     }
   }
 
   private carryOut(action: Action): void {
-    const { hosting, assignments } = this.options;
-    const { groupId } = action;
-    const hosted = hosting.get(groupId);
+    const { options } = this;
+    const { self, hosting, assignments } = options;
+    const { groupId: group } = action;
+    const hosted = hosting.get(group);
+    const assigned = assignments.replica(group);
+    if (hosted === undefined) {
+      if (action.kind === "create") this.create(assigned!);
+      return;
+    }
     switch (action.kind) {
-      case "create":
-        if (hosted === undefined) this.create(assignments.replica(groupId)!);
-        break;
       case "open":
-        if (hosted?.notes.state === "quarantined") this.rebuild(hosted);
-        else if (hosted !== undefined) hosting.open(hosted);
-        break;
+        if (hosted.notes.state !== "quarantined") return hosting.open(hosted);
+        if (!assigned?.replicas.includes(self)) return;
+        return this.rebuilding.begin(() => rebuild(options, hosted, assigned), group, { group });
       case "succeed":
-        if (hosted !== undefined) this.succeed(hosted, assignments.replica(groupId)!);
-        break;
+        return this.succession.begin(() => succeed(options, hosted, assigned!), group, { group });
       case "give_up":
-        if (hosted !== undefined) hosting.giveUp(hosted);
-        break;
+        return hosting.giveUp(hosted);
       case "delete":
-        if (hosted !== undefined) hosting.delete(hosted);
-        break;
+        return hosting.delete(hosted);
       case "change_members":
-        this.changeMembers(hosted!.partition!, action.voters, action.learners);
-        break;
+        return this.changeMembers(hosted.partition!, action.voters, action.learners);
       case "transfer_leadership":
-        this.transferLeadership(hosted!.partition!, action.to);
-        break;
+        return this.transferLeadership(hosted.partition!, action.to);
     }
   }
 
   private create(assigned: AssignedReplica): void {
-    const { groupId, epoch, topic, partition, bootstrap, founders } = assigned;
-    if (assigned.begun) {
-      this.options.hosting.recordLost({ groupId, epoch, topic, partition });
-      return;
-    }
+    const { groupId, bootstrap, founders } = assigned;
+    if (assigned.begun) return this.options.hosting.recordLost(assigned);
     if (bootstrap) this.founded.push([groupId, founders[0]]);
     this.options.hosting.make({
-      groupId,
-      epoch,
-      topic,
-      partition,
+      ...assigned,
       bootstrap: bootstrap ? this.firstMembership(founders) : null,
       assignedVersion: this.options.assignments.version,
       rejoinFence: bootstrap
@@ -414,23 +399,10 @@ export class Steering {
     });
   }
 
-  private rebuild(hosted: Hosted): void {
-    const { self, assignments } = this.options;
-    const assigned = assignments.replica(hosted.notes.groupId);
-    if (!assigned?.replicas.includes(self)) return;
-    const { groupId: group } = assigned;
-    this.rebuilding.begin(() => rebuild(this.options, hosted, assigned), group, { group });
-  }
-
-  private succeed(hosted: Hosted, assigned: AssignedReplica): void {
-    const { groupId: group } = assigned;
-    this.succession.begin(() => succeed(this.options, hosted, assigned), group, { group });
-  }
-
   private firstMembership(founders: readonly ReplicaId[]): Membership {
     const voters = [...founders].sort();
     const nodes = Object.fromEntries(voters.map((id) => [id, this.options.assignments.nodeOf(id)]));
-    return { voters, outgoing: [], learners: [], learnersNext: [], nodes };
+    return { ...NO_MEMBERS, voters, nodes };
   }
 
   private changeMembers(

@@ -13,16 +13,15 @@ import { sleep } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import { type AssignedReplica, HOMES_TOPIC, type SurveyAnswer } from "../protocol/mod.ts";
-import type { Membership } from "../../consensus/raft/types.ts";
 import { AppliedState } from "../../consensus/multiraft/applied_state.ts";
 import { copyLog } from "../../consensus/storage/log_copy.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
-import type { Hosted } from "./hosting.ts";
+import { NO_MEMBERS } from "../../consensus/raft/membership.ts";
 import { PartitionMachine } from "../partition/machine.ts";
 import { encodeCommand, type PartitionCommand } from "../partition/commands.ts";
 import { COMPACTED_SINCE } from "./compaction.ts";
-import type { BrokerContext } from "./replica_work.ts";
-import type { ServedPartition } from "./served_partition.ts";
+import type { BrokerContext } from "./rebuilding.ts";
+import type { Hosted, ServedPartition } from "./served_partition.ts";
 
 /** Makes the replica of the wanted epoch from an older one. */
 export async function succeed(
@@ -30,24 +29,11 @@ export async function succeed(
   hosted: Hosted,
   assigned: AssignedReplica,
 ): Promise<void> {
-  const { groupId, epoch, topic, partition, leaderTerm } = assigned;
-  const membership: Membership = {
-    voters: [self],
-    outgoing: [],
-    learners: [],
-    learnersNext: [],
-    nodes: { [self]: node() },
-  };
-  const offset = assigned.recovery?.endOffset ?? 0;
-  const beginning = {
-    groupId,
-    epoch,
-    topic,
-    partition,
-    bootstrap: membership,
-    assignedVersion: assignments.version,
-    rejoinFence: { index: 0, term: 0 },
-  };
+  const { topic, leaderTerm, recovery } = assigned;
+  const membership = { ...NO_MEMBERS, voters: [self], nodes: { [self]: node() } };
+  const offset = recovery?.endOffset ?? 0;
+  const begun = { assignedVersion: assignments.version, rejoinFence: { index: 0, term: 0 } };
+  const beginning = { ...assigned, ...begun, bootstrap: membership };
   await hosting.succeed(hosted, beginning, (from, to) =>
     copyLog(from, to, {
       membership,
@@ -72,11 +58,6 @@ function beginningOf(from: LogStore, offset: number): PartitionCommand[] {
 
 const PART_BYTES = 1024 * 1024;
 
-function beingRepaired(group: string): TrilogError {
-  const state = "entries that have rotted are being repaired from another replica";
-  return new TrilogError("unavailable", `Cannot survey ${group} yet: ${state}`);
-}
-
 /** What a replica has, known to be committed or not, whether or not its group has a leader. */
 export function survey({ machine, replica, home, compaction }: ServedPartition): SurveyAnswer {
   const { term, last, membership: { voters, outgoing } } = replica.status();
@@ -85,7 +66,10 @@ export function survey({ machine, replica, home, compaction }: ServedPartition):
   const state = new AppliedState(everything, replica.applied.meta);
   for (let next = replica.appliedIndex + 1; next <= replica.store.lastIndex();) {
     const entries = replica.repair.read(next, PART_BYTES);
-    if (entries === null) throw beingRepaired(replica.group);
+    if (entries === null) {
+      const reason = "entries that have rotted are being repaired from another replica";
+      throw new TrilogError("unavailable", `Cannot survey ${replica.group} yet: ${reason}`);
+    }
     // Homes of groups have no messages.
     if (home === null) { for (const entry of entries) state.take(entry, term); }
     next += entries.length;

@@ -1,7 +1,7 @@
 /**
  * What a broker remembers of the way of messages, for people who ask about one: when a partition's
- * messages were committed here, which client sent them, and which ones fetched them. It is memory alone, a few kilobytes for
- * each partition that is written to; older times become less exact.
+ * messages were committed here, which client sent them, and which ones fetched them. It is in memory
+ * only, a few kilobytes for each partition that is written to; older times become less exact.
  */
 
 import { RecentMap } from "../../base/lru.ts";

@@ -1,7 +1,6 @@
 /** Producing, fetching and offsets through real brokers. */
 
 import { assert, assertEquals } from "@std/assert";
-import { toTrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import {
@@ -15,14 +14,17 @@ import {
   produceMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import type { Fetching } from "../../../lib/queue/broker/fetching.ts";
 import { heldMemory } from "../../memory.ts";
-import { codeOf, TestBrokers } from "./cluster.ts";
+import { rejectsWith } from "../../refusals.ts";
+import { codeOf, TARGET, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 
-const TARGET = { groupId: "g", epoch: 1 };
 /** A fetch that waits so long has missed what should have ended it. */
 const LONG_MS = 30_000;
+
+function claim(cluster: TestBrokers, group: string, generation: number) {
+  return cluster.call("b1", claimMethod, { ...TARGET, group, born: 1, generation, member: "x" });
+}
 
 Deno.test("what is produced to the leader is fetched with its offsets, on all replicas", async () => {
   await using cluster = await TestBrokers.start(3);
@@ -44,11 +46,10 @@ Deno.test("requests to the wrong broker, epoch or group are refused, with the le
   await using cluster = await TestBrokers.hosting(3);
   await cluster.until(
     "b3 knows the leader",
-    () => cluster.partition("b3")!.replica.leaderAddress() ?? null,
+    () => cluster.partition("b3")!.replica.leaderAddress(),
   );
-  const refusal = await cluster.produce("b3", batchOf(1)).then(() => null, toTrilogError);
-  assertEquals(refusal?.code, "not_leader");
-  assertEquals(refusal?.leader, cluster.get("b1").broker.address);
+  const { leader } = await rejectsWith("not_leader", () => cluster.produce("b3", batchOf(1)));
+  assertEquals(leader, cluster.get("b1").broker.address);
   assertEquals(await codeOf(cluster.fetch("b3", 0)), "not_leader");
   assertEquals(await codeOf(cluster.fetch("b1", 0, { epoch: 2 })), "unknown_group");
   assertEquals(await codeOf(cluster.fetch("b1", 0, { groupId: "other" })), "unknown_group");
@@ -95,11 +96,9 @@ Deno.test("the leader alone can acknowledge, before anything is durable or has a
 
 Deno.test("a leader deletes the offsets of groups that the managers deleted", async () => {
   await using cluster = await TestBrokers.hosting(1);
-  const claim = (group: string, generation: number) =>
-    cluster.call("b1", claimMethod, { ...TARGET, group, born: 1, generation, member: "x" });
-  await claim("gone", 3);
-  await claim("made-again", 8);
-  await claim("kept", 4);
+  await claim(cluster, "gone", 3);
+  await claim(cluster, "made-again", 8);
+  await claim(cluster, "kept", 4);
   cluster.managers.deletedGroups.set("gone", 7).set("made-again", 7);
   const left =
     () => [...cluster.partition("b1")!.machine.positionsLeft?.groups.generations() ?? []];
@@ -129,16 +128,9 @@ Deno.test("commits and refused batches between the messages leave no gap for con
   await cluster.produce("b1", batchOf(1));
   assertEquals(await cluster.messages("b1"), ["0:m0", "1:m1", "2:m0"]);
   assertEquals(await cluster.messages("b1", 2), ["2:m0"]);
-  const claimed = await cluster.call("b1", claimMethod, {
-    ...member,
-    born: 0,
-    generation: 2,
-  });
+  const claimed = await cluster.call("b1", claimMethod, { ...member, born: 0, generation: 2 });
   assertEquals(claimed.offset, 1);
-  assertEquals(
-    await codeOf(cluster.call("b1", commitMethod, { ...member, offset: 2 })),
-    "fenced",
-  );
+  await rejectsWith("fenced", () => cluster.call("b1", commitMethod, { ...member, offset: 2 }));
 });
 
 Deno.test("a fetch is held to its size, but always brings one batch", async () => {
@@ -157,9 +149,8 @@ Deno.test("offsets outside the partition are refused, and the end is an empty an
   await using cluster = await TestBrokers.hosting(1);
   await cluster.produce("b1", batchOf(3));
   assertEquals((await cluster.fetch("b1", 3)).batches, []);
-  const refusal = await cluster.fetch("b1", 4).then(() => null, toTrilogError);
-  assertEquals(refusal?.code, "offset_out_of_range");
-  assert(refusal!.message.endsWith("it goes from 0 to 3"), refusal!.message);
+  const { message } = await rejectsWith("offset_out_of_range", () => cluster.fetch("b1", 4));
+  assert(message.endsWith("it goes from 0 to 3"), message);
 });
 
 Deno.test("a fetch at the end waits for a message, for enough of them, or until its time", async () => {
@@ -190,7 +181,7 @@ Deno.test("attack: fetches that wait for more than there is fill the memory of a
   for (let at = 0; at < 3; at += 1) await cluster.produce("b1", batch);
   const more = { maxBytes: 2 ** 30, minBytes: 2 ** 30, maxWaitMs: 60_000 };
   const waiting = Array.from({ length: 250 }, () => codeOf(cluster.fetch("b1", 0, more)));
-  const { fetching } = cluster.get("b1").broker as unknown as { fetching: Fetching };
+  const fetching = cluster.get("b1").broker["fetching"];
   await cluster.until("all wait", () => fetching.waiting === waiting.length);
   await cluster.until("they hold little", () => heldMemory().buffersBytes < 500 * 1024 * 1024);
   const { batches } = await cluster.fetch("b1", 0, { ...more, maxWaitMs: 50 });
@@ -243,20 +234,16 @@ Deno.test("offsets are found by place and by time", async () => {
   await cluster.produce("b1", batchOf(3, {}, 2_000));
   assertEquals([await at("earliest"), await at("latest")], [0, 6]);
   const times = [0, 1_000, 1_002, 1_003, 2_001, 2_003];
-  const found = [];
-  for (const timeMs of times) found.push(await at("time", timeMs));
-  assertEquals(found, [0, 0, 2, 3, 4, 6]);
+  assertEquals(await Array.fromAsync(times, (timeMs) => at("time", timeMs)), [0, 0, 2, 3, 4, 6]);
 });
 
 Deno.test("attack 9: invented groups, generations and HTTP consumers do not fill a partition", async () => {
   await using cluster = await TestBrokers.hosting(1);
   cluster.managers.nextGeneration = 100;
   cluster.managers.registeredConsumers = 10;
-  const claim = (group: string, generation: number) =>
-    cluster.call("b1", claimMethod, { ...TARGET, group, born: 1, generation, member: "x" });
-  await claim("real", 99);
-  await claim("fenced-off", 2 ** 40);
-  assertEquals(await codeOf(claim("real", Number.MAX_SAFE_INTEGER)), "invalid_argument");
+  await claim(cluster, "real", 99);
+  await claim(cluster, "fenced-off", 2 ** 40);
+  assertEquals(await codeOf(claim(cluster, "real", Number.MAX_SAFE_INTEGER)), "invalid_argument");
   for (const consumer of [3, 11, Number.MAX_SAFE_INTEGER]) {
     await cluster.call("b1", dequeueMethod, { ...TARGET, consumer, requestId: "r", turn: 0 });
   }
@@ -265,7 +252,7 @@ Deno.test("attack 9: invented groups, generations and HTTP consumers do not fill
   const consumers = () => [...machine.positionsLeft?.consumers.ids() ?? []];
   await cluster.until("the inventions are gone", () => groups().length + consumers().length === 2);
   assertEquals([groups(), consumers()], [[["real", 99]], [3]]);
-  assertEquals((await claim("fenced-off", 98)).offset, null);
+  assertEquals((await claim(cluster, "fenced-off", 98)).offset, null);
 });
 
 Deno.test("attack: a client asks dozens of times at once for the metrics of all partitions", async () => {

@@ -42,12 +42,16 @@ import { encodeForEntry } from "../../../lib/queue/metadata/moved_groups.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import type { DiskFile } from "../../../lib/consensus/storage/disk.ts";
+import { askMethod } from "../../../lib/queue/protocol/calls.ts";
 import { LOOPBACK, newClient, TestNode } from "../../consensus/net/helpers.ts";
 import { type Attempt, eventually, PATIENCE_MS } from "../../e2e/waiting.ts";
 import { serverOptions } from "../../real_time.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
 import { FlowingTime } from "../../virtual_time.ts";
 
+export const NAMES = ["b1", "b2", "b3"];
+/** The partition that most tests have. */
+export const TARGET = { groupId: "g", epoch: 1 };
 export const CLUSTER = "00000000000000c1";
 
 /** For a call that is made again where it gets no answer. */
@@ -363,12 +367,7 @@ export class TestBrokers {
     const disk = new TightDisk(this.directory(name), this.clock);
     disk.capacityBytes = capacityBytes;
     const { sockets } = this.surroundings;
-    const running: { -readonly [Field in keyof Running]: Running[Field] } = {
-      broker: undefined!,
-      disk,
-      fatal: null,
-    };
-    running.broker = Broker.start({
+    const broker = Broker.start({
       ...serverOptions(name),
       clock: this.clock,
       ...(sockets && { sockets }),
@@ -376,9 +375,7 @@ export class TestBrokers {
       listen,
       token: "",
       disk,
-      onFatal: (error) => {
-        running.fatal = error;
-      },
+      onFatal: (error) => running.fatal = error,
       managers: [this.managers.address],
       rack: "",
       segmentBytes: this.segmentBytes,
@@ -386,6 +383,7 @@ export class TestBrokers {
       retentionEveryMs: 50,
       offsetCleaningEveryMs: 50,
     });
+    const running: Running = { broker, disk, fatal: null };
     this.running.set(name, running);
     return running;
   }
@@ -435,10 +433,7 @@ export class TestBrokers {
   }
 
   async led(by: string, groupId = "g"): Promise<void> {
-    await this.until(`${by} leads ${groupId}`, () => {
-      const leaders = this.leaders(groupId);
-      return leaders.length === 1 && leaders[0] === by ? true : null;
-    });
+    await this.until(`${by} leads ${groupId}`, () => this.leaders(groupId).join() === by);
   }
 
   /** Waits until the replicas of `g` on these brokers end at this offset. */
@@ -447,10 +442,15 @@ export class TestBrokers {
     await this.until(`${names} have everything`, () => names.every(has));
   }
 
+  /** The managers want a partition on these brokers, who found it unless `more` names others. */
+  want(names: readonly string[], more: Partial<AssignedReplica> = {}): void {
+    const replicas = this.ids(...names);
+    this.managers.want(more.groupId ?? "g", { replicas, founders: replicas, ...more });
+  }
+
   /** One partition `g` with replicas on these brokers, led by the first. */
   async host(...names: string[]): Promise<void> {
-    const replicas = this.ids(...names);
-    this.managers.want("g", { replicas, founders: replicas });
+    this.want(names);
     await this.led(names[0]);
   }
 
@@ -461,12 +461,7 @@ export class TestBrokers {
     request: Request,
     deadlineMs = PATIENCE_MS,
   ): Promise<Answer> {
-    const { address } = this.get(name).broker;
-    const params = method.request.encode(request);
-    return method.answer.decode(
-      await this.rpc.call(address, method.name, params, { deadlineMs }),
-      method.name,
-    );
+    return await askMethod(this.rpc, this.get(name).broker.address, method, request, deadlineMs);
   }
 
   produce(name: string, batch: Uint8Array, groupId = "g", deadlineMs = PATIENCE_MS) {
@@ -485,8 +480,7 @@ export class TestBrokers {
 
   fetch(name: string, offset: number, more: Partial<FetchRequest> = {}) {
     return this.call(name, fetchMethod, {
-      groupId: "g",
-      epoch: 1,
+      ...TARGET,
       offset,
       maxBytes: 1024 * 1024,
       minBytes: 1,
@@ -521,11 +515,6 @@ export class TestBrokers {
 }
 
 /** The code that a call is refused with. */
-export async function codeOf(call: Promise<unknown>): Promise<string> {
-  try {
-    await call;
-    return "no refusal";
-  } catch (thrown) {
-    return toTrilogError(thrown).code;
-  }
+export function codeOf(call: Promise<unknown>): Promise<string> {
+  return call.then(() => "no refusal", (thrown) => toTrilogError(thrown).code);
 }

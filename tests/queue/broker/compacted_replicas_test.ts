@@ -9,9 +9,8 @@ import { survey } from "../../../lib/queue/broker/succession.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { compactionOf } from "../../../lib/queue/protocol/mod.ts";
 import { Applier, batchOf } from "../partition/support.ts";
-import { TestBrokers } from "./cluster.ts";
+import { NAMES, TestBrokers } from "./cluster.ts";
 
-const NAMES = ["b1", "b2", "b3"];
 const compaction = compactionOf([
   { name: "cleanup.policy", value: "compact" },
   { name: "max.compaction.lag.ms", value: "1000" },
@@ -26,8 +25,7 @@ function isOnDisk(directory: string, text: string): boolean {
 Deno.test("a superseded value leaves every disk after the longest lag, though nothing more is written", async () => {
   await using cluster = await TestBrokers.start(3);
   cluster.managers.level = 2;
-  const replicas = cluster.ids(...NAMES);
-  cluster.managers.want("g", { replicas, founders: replicas, compaction });
+  cluster.want(NAMES, { compaction });
   await cluster.until("all replicas to end their segments by age", () => {
     const spanOf = (name: string) => cluster.partition(name)?.replica.store.rollAfterMs;
     return NAMES.every((name) => spanOf(name) === 1_000);

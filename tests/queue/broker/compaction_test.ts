@@ -5,7 +5,6 @@ import { recordsAsStored } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
 import { emptyBatch } from "../../../lib/queue/batch/empty_batch.ts";
 import { LiveBatches } from "../../../lib/queue/partition/live_batches.ts";
-import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { Applier, batchOf } from "../partition/support.ts";
 import { CompactionWorld, type Message, settings } from "./compaction_world.ts";
 
@@ -14,7 +13,7 @@ function keyed(key: string, value: string | null): Message {
 }
 
 Deno.test("a compaction keeps the last message of each key at its offset", async () => {
-  const world = new CompactionWorld(new Prng(1));
+  const world = new CompactionWorld();
   for (let at = 0; at < 1_000; at += 1) world.produce([keyed(`k${at % 10}`, `v${at}`)]);
   world.roll();
   world.produce([keyed("k3", "newest")]);
@@ -26,7 +25,7 @@ Deno.test("a compaction keeps the last message of each key at its offset", async
 });
 
 Deno.test("messages without a key go, and the segment that is written stays", async () => {
-  const world = new CompactionWorld(new Prng(1));
+  const world = new CompactionWorld();
   world.produce([{ key: null, value: "old" }, keyed("a", "1"), keyed("a", "2")]);
   world.roll();
   world.produce([keyed("b", "1"), keyed("b", "2")]);
@@ -35,7 +34,7 @@ Deno.test("messages without a key go, and the segment that is written stays", as
 });
 
 Deno.test("a tombstone goes only when its time is over since all before it was judged", async () => {
-  const world = new CompactionWorld(new Prng(1));
+  const world = new CompactionWorld();
   world.produce([keyed("a", "1"), keyed("b", "1")]);
   world.produce([keyed("a", null)]);
   const next = async () => {
@@ -46,34 +45,34 @@ Deno.test("a tombstone goes only when its time is over since all before it was j
     return world.read().get(2);
   };
   assertEquals(await next(), keyed("a", null));
-  world.nowMs += settings.tombstoneMs - 1;
+  world.pass(settings.tombstoneMs - 1);
   assertEquals(await next(), keyed("a", null));
   world.changeLeader();
-  world.nowMs += 1;
+  world.pass(1);
   assertEquals(await next(), undefined);
   assertEquals(world.read().get(1), keyed("b", "1"));
 });
 
 Deno.test("messages younger than the lag stay, and so do those before them of the same key", async () => {
-  const world = new CompactionWorld(new Prng(1));
+  const world = new CompactionWorld();
   world.settings = { ...settings, lagMs: 500 };
   world.produce([keyed("a", "1"), keyed("a", "2")]);
-  world.nowMs += 400;
+  world.pass(400);
   world.produce([keyed("a", "3")]);
   world.roll();
   await world.compact();
   assertEquals([...world.read().keys()], [0, 1, 2]);
-  world.nowMs += 200;
+  world.pass(200);
   world.changeLeader();
   await world.compact();
   assertEquals([...world.read().keys()], [1, 2]);
 });
 
 Deno.test("a deleted value goes within the longest lag, though nothing more is written", async () => {
-  const world = new CompactionWorld(new Prng(1));
+  const world = new CompactionWorld();
   world.settings = { ...settings, dirtyPermille: 999, longestLagMs: 500 };
   const after = async (waitMs: number) => {
-    world.nowMs += waitMs;
+    world.pass(waitMs);
     await world.compact();
     return [...world.read().keys()];
   };
@@ -87,7 +86,7 @@ Deno.test("a deleted value goes within the longest lag, though nothing more is w
 });
 
 Deno.test("aborted messages supersede none and go, and an open transaction stays as it is", async () => {
-  const world = new CompactionWorld(new Prng(1));
+  const world = new CompactionWorld();
   const one = (producerId: number, key: string, value: string, baseSequence = 0) =>
     world.produce([{ key, value }], "none", {
       producerId,
@@ -131,7 +130,7 @@ Deno.test("a full batch loses its superseded messages, whatever times the others
 });
 
 Deno.test("a range without a live message can be read over", async () => {
-  const world = new CompactionWorld(new Prng(1));
+  const world = new CompactionWorld();
   world.produce([keyed("a", "1"), keyed("a", "2")]);
   world.roll();
   world.produce([keyed("b", "1")]);
@@ -143,8 +142,8 @@ Deno.test("a range without a live message can be read over", async () => {
 });
 
 Deno.test("a log that goes on without some entries leaves out their messages alone", () => {
-  const machine = new PartitionMachine();
-  const applier = new Applier(machine);
+  const applier = new Applier();
+  const { machine } = applier;
   applier.level = 2;
   for (const count of [5, 5, 5, 5]) applier.data(batchOf(count));
   const place = (from: number, offsets: number) => {
@@ -195,11 +194,7 @@ class Writers {
 }
 
 /** What holds after each step, however rounds and leaders came and went. */
-function check(
-  world: CompactionWorld,
-  deletedTo: number,
-  uncommitted: ReadonlySet<number>,
-): void {
+function check(world: CompactionWorld, deletedTo: number, uncommitted: ReadonlySet<number>): void {
   const { produced, machine } = world;
   const read = world.read(undefined, 1_000);
   const committed = produced.flatMap(({ key }, offset) =>
@@ -225,7 +220,7 @@ Deno.test("whatever happens between, the last message of each key is there", asy
     /** Where the log ended when tombstones were old enough at the latest. */
     const ends: { timeMs: number; end: number }[] = [];
     for (let step = 0; step < 60; step += 1) {
-      world.nowMs += random.below(200);
+      world.pass(random.below(200));
       ends.push({ timeMs: world.nowMs, end: world.machine.endOffset });
       const dice = random.below(10);
       if (dice < 5) {

@@ -4,22 +4,20 @@ import { assert, assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
-import type { Prng } from "../../../lib/base/prng.ts";
+import { Prng } from "../../../lib/base/prng.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
-import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
-import { type Entry, EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
 import type { Compression } from "../../../lib/queue/batch/compression.ts";
 import { Compaction } from "../../../lib/queue/broker/compaction.ts";
 import { Gathering } from "../../../lib/queue/broker/fetching.ts";
-import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import {
   decodeCommand,
   encodeCommand,
   type PartitionCommand,
 } from "../../../lib/queue/partition/commands.ts";
-import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
+import type { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
+import { PartitionWorld } from "./partition_world.ts";
 
 export interface Message {
   readonly key: string | null;
@@ -35,22 +33,38 @@ export const settings = {
   segmentMs: 2 ** 30,
 };
 
-export class CompactionWorld {
-  machine = new PartitionMachine();
-  nowMs = 1_000_000;
+export class CompactionWorld extends PartitionWorld {
   /** Everything that was ever produced, by offset. */
   readonly produced: Message[] = [];
   /** So many commands of a round are carried out; then its leader is gone. */
   commandsLeft = Infinity;
   settings = settings;
-  private entries: Entry[] = [];
-  private index = 0;
-  private term = 1;
-  private segmentFirst = 1;
-  partition = this.served();
-  private compaction = this.newCompaction();
+  private compaction!: Compaction;
 
-  constructor(private readonly random: Prng) {}
+  constructor(private readonly random = new Prng(1)) {
+    super();
+    this.applier.timeMs = 1_000_000;
+    this.applier.level = this.replica.level = 2;
+    this.replica.propose = async (command) => {
+      await Promise.resolve();
+      if (this.commandsLeft-- <= 0) throw new TrilogError("not_leader", "Cannot write: gone");
+      if (decodeCommand(command).kind === "stamp") this.roll();
+      return { answer: this.appendBatch(command) };
+    };
+    this.lead();
+  }
+
+  get machine(): PartitionMachine {
+    return this.applier.machine;
+  }
+
+  get nowMs(): number {
+    return this.applier.timeMs!;
+  }
+
+  pass(durationMs: number): void {
+    this.applier.timeMs! += durationMs;
+  }
 
   /** `options`: of the batch, beside its compression. */
   produce(
@@ -67,37 +81,43 @@ export class CompactionWorld {
         value === null ? [] : [{ key: "h", value: utf8(`of ${value}`) }],
       );
     }
-    this.append(builder.finish({ compression, ...options }));
+    this.appendBatch(builder.finish({ compression, ...options }));
     this.produced.push(...messages);
   }
 
   command(command: PartitionCommand): void {
-    this.append(encodeCommand(command));
+    this.appendBatch(encodeCommand(command));
   }
 
   /** Begins the next segment: what is in the one before may be compacted. */
   roll(): void {
-    this.segmentFirst = this.index + 1;
+    this.segmentFirst = this.applier.index + 1;
   }
 
   async compact(retentionMs = 0): Promise<void> {
     const { rounds } = this.compaction.totals;
     this.compaction.lookAfter(this.partition, retentionMs, this.nowMs);
     await this.compaction.idle();
-    if (this.compaction.totals.rounds > rounds) this.dropEntries();
+    if (this.compaction.totals.rounds === rounds) return;
+    this.entries = this.entries.filter(({ index }) => index >= this.machine.trimmedTo);
   }
 
   /** Another leader that has come to its state by a snapshot. */
   changeLeader(): void {
-    const machine = new PartitionMachine();
-    machine.restore(this.machine.snapshot());
-    assertEquals(machine.checksum(), this.machine.checksum());
-    assertEquals(machine.snapshot(), this.machine.snapshot());
-    this.machine = machine;
-    this.term += 1;
+    const former = this.machine;
+    this.applier = this.applier.restored();
+    assertEquals(this.machine.checksum(), former.checksum());
+    assertEquals(this.machine.snapshot(), former.snapshot());
+    this.replica.raft.term += 1;
+    this.lead();
+  }
+
+  private lead(): void {
     this.commandsLeft = Infinity;
     this.partition = this.served();
-    this.compaction = this.newCompaction();
+    this.partition.compaction = () => this.settings;
+    const clock = { ...systemClock, nextTurn: queueMicrotask };
+    this.compaction = new Compaction({ clock, logger: silentLogger, random: this.random });
   }
 
   /** What a consumer gets, by offset: always the messages that were produced there. */
@@ -124,68 +144,7 @@ export class CompactionWorld {
     return read;
   }
 
-  private newCompaction(): Compaction {
-    const clock = { ...systemClock, nextTurn: queueMicrotask };
-    return new Compaction({ clock, logger: silentLogger, random: this.random });
-  }
-
-  private dropEntries(): void {
-    const { trimmedTo } = this.machine;
-    this.entries = this.entries.filter(({ index }) => index >= trimmedTo);
-  }
-
   get logBytes(): number {
     return this.entries.reduce((sum, { data }) => sum + data.length, 0);
-  }
-
-  private append(data: Uint8Array) {
-    this.index += 1;
-    const { index, term, nowMs: timeMs } = this;
-    this.entries.push({ index, term, timeMs, kind: EntryKind.command, data });
-    return this.machine.apply(data, { index, term, timeMs, level: 2 });
-  }
-
-  private served(): ServedPartition {
-    const { term } = this;
-    const replica = {
-      isLeader: true,
-      diskFull: false,
-      level: 2,
-      raft: { term },
-      divergence: { mayShow: true },
-      onApplied: () => {},
-      readBarrier: () => Promise.resolve(this.index),
-      propose: async (command: Uint8Array) => {
-        await Promise.resolve();
-        if (this.commandsLeft-- <= 0) throw new TrilogError("not_leader", "Cannot write: gone");
-        if (decodeCommand(command).kind === "stamp") this.roll();
-        return { answer: this.append(command) };
-      },
-      store: {
-        firstIndex: () => this.entries[0]?.index ?? this.index + 1,
-        lastIndex: () => this.index,
-        segmentStarts: () => [{ first: this.segmentFirst }],
-      },
-      readCommitted: (from: number, maxBytes: number) => {
-        const found: Entry[] = [];
-        let bytes = 0;
-        const first = this.entries.findIndex(({ index }) => index === from);
-        for (const entry of first < 0 ? [] : this.entries.slice(first, first + 100)) {
-          if (found.length > 0 && bytes + entry.data.length > maxBytes) break;
-          found.push({ ...entry, data: entry.data.slice() });
-          bytes += entry.data.length;
-        }
-        return found;
-      },
-    };
-    const identity = { groupId: "g", epoch: 1, topic: "t", partition: 0 };
-    const served = new ServedPartition(
-      identity,
-      this.machine,
-      replica as unknown as Replica,
-      systemClock,
-    );
-    served.compaction = () => this.settings;
-    return served;
   }
 }

@@ -1,12 +1,11 @@
 /** Brokers whose disks have no room left: retention makes some, starts and peers need none. */
 
 import { assert, assertEquals } from "@std/assert";
-import { codeOf, TestBrokers } from "./cluster.ts";
+import { codeOf, NAMES, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 
 const SEGMENT_BYTES = 8 * 1024;
 const CAPACITY_BYTES = 160 * 1024;
-const NAMES = ["b1", "b2", "b3"];
 
 /** Three brokers with small disks, and partition `g` on all of them. */
 async function withSmallDisks(): Promise<TestBrokers> {
@@ -16,9 +15,7 @@ async function withSmallDisks(): Promise<TestBrokers> {
 }
 
 function retain(cluster: TestBrokers, retentionBytes: number): void {
-  const replicas = cluster.ids(...NAMES);
-  const settings = { retentionBytes, retentionMs: 0 };
-  cluster.managers.want("g", { replicas, founders: replicas, settings });
+  cluster.want(NAMES, { settings: { retentionBytes, retentionMs: 0 } });
 }
 
 /** Produces until a broker refuses for want of room. */
@@ -34,15 +31,12 @@ async function assertResumes(cluster: TestBrokers): Promise<void> {
   const before = await cluster.deliver(sentBy(9, 0, 5));
   await cluster.deliver(sentBy(9, 5, 5));
   // The lead returns to a broker that has room again, and retention may drop more meanwhile.
-  const { startOffset, endOffset, first, kept } = await cluster.until(
-    "one look at all",
-    async () => {
-      const [leader] = cluster.leaders();
-      const answer = await cluster.fetch(leader, before);
-      const first = await codeOf(cluster.fetch(leader, 0));
-      return { ...answer, first, kept: await cluster.messages(leader, answer.startOffset) };
-    },
-  );
+  const { startOffset, endOffset, first, kept } = await cluster.until("one look", async () => {
+    const [leader] = cluster.leaders();
+    const answer = await cluster.fetch(leader, before);
+    const first = await codeOf(cluster.fetch(leader, 0));
+    return { ...answer, first, kept: await cluster.messages(leader, answer.startOffset) };
+  });
   assert(startOffset > 0 && startOffset < before, `${startOffset} to ${endOffset}`);
   assertEquals(first, "offset_out_of_range");
   assertEquals(kept.length, endOffset - startOffset, "every message within the limit is there");
@@ -87,10 +81,7 @@ Deno.test("a broker starts on a disk without a free byte, and lets restarted pee
   await cluster.kill("b2");
   await cluster.kill("b3");
   cluster.start("b2", undefined, used);
-  await cluster.until(
-    "b2 leads or follows",
-    () => cluster.partition("b2")?.replica.status().leader ?? null,
-  );
+  await cluster.until("b2 leads or follows", () => cluster.partition("b2")?.replica.raft.leader);
   const answer = await cluster.until("what is there is served", async () => {
     const leads = (name: string) => cluster.partition(name)?.replica.isLeader;
     const leader = ["b1", "b2"].find(leads);
@@ -108,13 +99,10 @@ Deno.test("a broker starts on a disk without a free byte, and lets restarted pee
 Deno.test("a topic is removed from a full disk though another one waits to be made there", async () => {
   await using cluster = await withSmallDisks();
   await fill(cluster);
-  const replicas = cluster.ids(...NAMES);
-  cluster.managers.want("a", { replicas, founders: replicas });
-  await cluster.until(
-    "it cannot be made",
-    () => cluster.get("b1").disk.usedBytes() > CAPACITY_BYTES - 40_000,
-  );
-  for (const id of replicas) cluster.managers.bury("g", id);
+  cluster.want(NAMES, { groupId: "a" });
+  const { disk } = cluster.get("b1");
+  await cluster.until("it cannot be made", () => disk.usedBytes() > CAPACITY_BYTES - 40_000);
+  for (const name of NAMES) cluster.managers.bury("g", cluster.id(name));
   await cluster.until(
     "the room is free, and the other topic is served",
     () => cluster.leaders("a").length === 1 && NAMES.every((name) => !cluster.hosted(name)),

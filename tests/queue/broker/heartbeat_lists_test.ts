@@ -11,15 +11,10 @@ const hosted = (groupId: string, quarantined = false) => ({
 
 Deno.test("a heartbeat lists only what has changed since the one before", () => {
   const lists = new HeartbeatLists(7);
-  const first = lists.next({
-    led: [led({ groupId: "a", endOffset: 1 })],
-    hosted: [hosted("a"), hosted("b")],
-  });
+  const leads = () => [led({ groupId: "a", endOffset: 1 })];
+  const first = lists.next({ led: leads(), hosted: [hosted("a"), hosted("b")] });
   assertEquals([first.led.length, first.hosted.length, first.news?.after], [1, 2, 0]);
-  const second = lists.next({
-    led: [led({ groupId: "a", endOffset: 1 })],
-    hosted: [hosted("a"), hosted("b", true)],
-  });
+  const second = lists.next({ led: leads(), hosted: [hosted("a"), hosted("b", true)] });
   assertEquals(second, {
     led: [],
     hosted: [hosted("b", true)],

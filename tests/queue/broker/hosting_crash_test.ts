@@ -130,12 +130,6 @@ function use({ hosting }: Opened, groupId: string, last: number): void {
   store.syncNow();
 }
 
-/** A replica of `g` that has acknowledged five entries. */
-async function createUsed(opened: Opened): Promise<void> {
-  await create(opened, beginning("g"));
-  use(opened, "g", 5);
-}
-
 /** `blank`, `fenced`, `none`, or `last N` for a replica that takes part with so many entries. */
 function stateOf({ hosting }: Opened, groupId: string): string {
   const hosted = hosting.get(groupId);
@@ -162,7 +156,7 @@ interface Stage {
 async function crashEverywhere(
   before: Image,
   life: (opened: Opened, allow: (...states: string[]) => void) => void | Promise<void>,
-): Promise<Set<string>> {
+): Promise<string[]> {
   const disk = new JournalDisk(before);
   const opened = open(disk);
   const stages: Stage[] = [];
@@ -173,7 +167,7 @@ async function crashEverywhere(
   for (let count = first; count <= disk.count; count += 1) {
     const { allowed } = stages.filter(({ from }) => from <= count).at(-1)!;
     for (const fate of fates) {
-      const after = open(new JournalDisk(disk.imageAfter(count, fate)));
+      const after = openImage(disk.imageAfter(count, fate));
       const state = stateOf(after, "g");
       assert(allowed.includes(state), `${state} after ${count}, ${fate.kind}: not in ${allowed}`);
       seen.add(state);
@@ -184,7 +178,7 @@ async function crashEverywhere(
       assertEquals(stateOf(openImage(after.disk.image()), "g"), state);
     }
   }
-  return seen;
+  return [...seen].sort();
 }
 
 /** A directory with a group `other` in use, and `g` as `prepare` makes it. */
@@ -196,6 +190,15 @@ async function directoryWith(
   use(opened, "other", 3);
   await prepare(opened);
   return opened.disk.image();
+}
+
+/** The same, with a replica of `g` that has acknowledged five entries, and then `more`. */
+function withUsed(more = (_: Opened) => {}): Promise<Image> {
+  return directoryWith(async (opened) => {
+    await create(opened, beginning("g"));
+    use(opened, "g", 5);
+    more(opened);
+  });
 }
 
 const rotten = new TrilogError("corrupt", "Cannot trust it: a test says so");
@@ -212,21 +215,20 @@ Deno.test("a creation that a crash cuts short leaves nothing, or a replica that 
     await create(opened, beginning("g"));
     allow("blank");
   });
-  assertEquals([...seen].sort(), ["blank", "none"]);
+  assertEquals(seen, ["blank", "none"]);
 });
 
 Deno.test("what a replica acknowledged is there after every crash, or the replica is fenced", async () => {
-  const used = await directoryWith(createUsed);
-  const seen = await crashEverywhere(used, ({ hosting }, allow) => {
+  const seen = await crashEverywhere(await withUsed(), ({ hosting }, allow) => {
     allow("epoch 1 last 5", "quarantined");
     hosting.quarantine(hosting.get("g")!, rotten);
     allow("quarantined");
   });
-  assertEquals([...seen].sort(), ["epoch 1 last 5", "quarantined"]);
+  assertEquals(seen, ["epoch 1 last 5", "quarantined"]);
 });
 
 Deno.test("a replica that a killed process fenced stays fenced after a later power loss", async () => {
-  const opened = openImage(await directoryWith(createUsed));
+  const opened = openImage(await withUsed());
   const { disk, hosting } = opened;
   const sync = disk.syncDirectory.bind(disk);
   disk.syncDirectory = (path) => disk.failIf(true, "sync", path);
@@ -235,36 +237,31 @@ Deno.test("a replica that a killed process fenced stays fenced after a later pow
   opened.identity.close();
   assertEquals(stateOf(open(disk), "g"), "quarantined", "as the cache shows it");
   const lost = disk.imageAfter(disk.count, { kind: "lost" });
-  assertEquals(stateOf(open(new JournalDisk(lost)), "g"), "quarantined");
+  assertEquals(stateOf(openImage(lost), "g"), "quarantined");
 });
 
 Deno.test("a fenced replica begins again in one step: before it is fenced, after it is blank", async () => {
-  const fenced = await directoryWith(async (opened) => {
-    await createUsed(opened);
-    opened.hosting.quarantine(opened.hosting.get("g")!, rotten);
-  });
+  const fenced = await withUsed(({ hosting }) => hosting.quarantine(hosting.get("g")!, rotten));
   const rejoinFence = { index: 9, term: 2 };
   const seen = await crashEverywhere(fenced, async ({ hosting }, allow) => {
     allow("quarantined", "again blank");
     await hosting.beginAgain(hosting.get("g")!, beginning("g", { bootstrap: null, rejoinFence }));
     allow("again blank");
   });
-  assertEquals([...seen].sort(), ["again blank", "quarantined"]);
+  assertEquals(seen, ["again blank", "quarantined"]);
 });
 
 Deno.test("a removal that a crash cuts short is finished, and never begins the group again", async () => {
-  const used = await directoryWith(createUsed);
-  const seen = await crashEverywhere(used, ({ hosting }, allow) => {
+  const seen = await crashEverywhere(await withUsed(), ({ hosting }, allow) => {
     allow("epoch 1 last 5", "none");
     hosting.delete(hosting.get("g")!);
     allow("none");
   });
-  assertEquals([...seen].sort(), ["epoch 1 last 5", "none"]);
+  assertEquals(seen, ["epoch 1 last 5", "none"]);
 });
 
 Deno.test("an epoch that is given up is there or set aside after every crash", async () => {
-  const used = await directoryWith(createUsed);
-  await crashEverywhere(used, ({ hosting }, allow) => {
+  await crashEverywhere(await withUsed(), ({ hosting }, allow) => {
     allow("epoch 1 last 5", "none");
     hosting.giveUp(hosting.get("g")!);
     allow("none");
@@ -272,20 +269,18 @@ Deno.test("an epoch that is given up is there or set aside after every crash", a
 });
 
 Deno.test("the next epoch's copy counts from one moment on", async () => {
-  const used = await directoryWith(createUsed);
-  const seen = await crashEverywhere(used, async ({ hosting }, allow) => {
+  const seen = await crashEverywhere(await withUsed(), async ({ hosting }, allow) => {
     allow("epoch 1 last 5", "epoch 2 last 5");
     const next = beginning("g", { epoch: 2 });
     await hosting.succeed(hosting.get("g")!, next, copying());
     allow("epoch 2 last 5");
   });
-  assertEquals([...seen].sort(), ["epoch 1 last 5", "epoch 2 last 5"]);
+  assertEquals(seen, ["epoch 1 last 5", "epoch 2 last 5"]);
 });
 
 Deno.test("a topic that is deleted while its log is copied for the next epoch stays deleted", async () => {
-  const opened = openImage(await directoryWith());
+  const opened = openImage(await withUsed());
   const { hosting } = opened;
-  await createUsed(opened);
   const copy = copying(() => hosting.delete(hosting.get("g")!));
   const succession = hosting.succeed(hosting.get("g")!, beginning("g", { epoch: 2 }), copy);
   const error = await assertRejects(() => succession, TrilogError);
@@ -300,7 +295,7 @@ function without(image: Image, gone: (path: string) => boolean): Image {
 }
 
 Deno.test("a named group whose directory, log or notes are gone is fenced, at every later start", async () => {
-  const used = await directoryWith(createUsed);
+  const used = await withUsed();
   const inside = (path: string) => path.startsWith("groups/00000002/");
   const cases: Record<string, (path: string) => boolean> = {
     "the directory": inside,
@@ -311,19 +306,19 @@ Deno.test("a named group whose directory, log or notes are gone is fenced, at ev
     const image = without(used, gone);
     const told = verifyDirectory(new JournalDisk(image)).map(({ problem }) => problem);
     if (what !== "the notes") assert(told[0]?.includes("names group g@1"), `${what}: ${told}`);
-    let opened = open(new JournalDisk(image));
+    let opened = openImage(image);
     for (const start of [1, 2, 3]) {
       assertEquals(stateOf(opened, "g"), "quarantined", `${what}, start ${start}`);
       assertEquals(stateOf(opened, "other"), "epoch 1 last 3");
       opened = openImage(opened.disk.image());
     }
   }
-  const all = open(new JournalDisk(without(used, (path) => path.startsWith("groups/"))));
+  const all = openImage(without(used, (path) => path.startsWith("groups/")));
   assertEquals([stateOf(all, "g"), stateOf(all, "other")], ["quarantined", "quarantined"]);
 });
 
 Deno.test("another replica's directory is set aside, and the group that was there is fenced", async () => {
-  const used = await directoryWith(createUsed);
+  const used = await withUsed();
   const foreign = open(new JournalDisk(), "b2", "r2");
   for (const groupId of ["other", "g", "third"]) {
     await create(foreign, beginning(groupId));
@@ -335,21 +330,17 @@ Deno.test("another replica's directory is set aside, and the group that was ther
   }
   const told = verifyDirectory(new JournalDisk(image)).map(({ problem }) => problem).join("\n");
   assert(told.includes("belongs to replica r2"), told);
-  const opened = open(new JournalDisk(image));
+  const opened = openImage(image);
   const states = ["g", "other", "third"].map((groupId) => stateOf(opened, groupId));
   assertEquals(states, ["quarantined", "quarantined", "none"]);
-  assertEquals(
-    [...opened.disk.image().keys()].filter((path) => path.startsWith("set-aside")).length > 0,
-    true,
-  );
+  assert(opened.disk.image().keys().some((path) => path.startsWith("set-aside")));
 });
 
 Deno.test("files of a removed replica that are put back are set aside", async () => {
-  const opened = openImage(await directoryWith());
-  await createUsed(opened);
+  const opened = openImage(await withUsed());
   const copy = [...opened.disk.image()].filter(([path]) => path.startsWith("groups/00000002/"));
   opened.hosting.delete(opened.hosting.get("g")!);
-  const again = open(new JournalDisk(new Map([...opened.disk.image(), ...copy])));
+  const again = openImage(new Map([...opened.disk.image(), ...copy]));
   assertEquals(stateOf(again, "g"), "none");
   assert(again.disk.exists("set-aside-00000001/groups/00000002"));
 });
@@ -362,12 +353,12 @@ Deno.test("a replica that the managers have recorded and that is gone is held as
 });
 
 Deno.test("a directory of format version 1 names its groups at its first start", async () => {
-  const used = await directoryWith(createUsed);
+  const used = await withUsed();
   const { replicaId, name, cluster, startCounter } = readIdentity(new JournalDisk(used))!;
   const fields = [replicaId, name, cluster, startCounter, null, [], []];
   const bytes = encodeChecked(Magic.identity, 0, pack(fields));
   bytes.set(preamble(Magic.identity, 1));
-  const opened = open(new JournalDisk(new Map([...used, [IDENTITY_FILE, bytes]])));
+  const opened = openImage(new Map([...used, [IDENTITY_FILE, bytes]]));
   assertEquals(stateOf(opened, "g"), "epoch 1 last 5");
   assertEquals(opened.identity.groups?.map(({ group }) => group), ["other@1", "g@1"]);
   // Its entries can be told from later ones, in this and in every later start.
@@ -380,62 +371,43 @@ Deno.test("a directory of format version 1 names its groups at its first start",
 Deno.test("notes of another replica or group do not pass for lost ones", async () => {
   const notesOf = (image: Image, number: string) =>
     image.get(`groups/0000000${number}/${NOTES_FILE}`)!;
-  const used = await directoryWith(createUsed);
+  const used = await withUsed();
   const foreign = open(new JournalDisk(), "b2", "r2");
   await create(foreign, beginning("other"));
   await create(foreign, beginning("g"));
   for (const notes of [notesOf(foreign.disk.image(), "2"), notesOf(used, "1")]) {
     const image = new Map([...used, [`groups/00000002/${NOTES_FILE}`, notes]]);
-    const opened = open(new JournalDisk(image));
-    assertEquals([stateOf(opened, "g"), stateOf(opened, "other")], [
-      "quarantined",
-      "epoch 1 last 3",
-    ]);
+    const opened = openImage(image);
+    assertEquals(stateOf(opened, "g"), "quarantined");
+    assertEquals(stateOf(opened, "other"), "epoch 1 last 3");
   }
 });
 
 Deno.test("a start on a full disk that cannot name what it found goes on", async () => {
-  const opened = openImage(await directoryWith());
-  await createUsed(opened);
+  const opened = openImage(await withUsed());
   const named = opened.identity.groups;
   opened.hosting.delete(opened.hosting.get("g")!);
   // As if the removal had come as far as the files, on a disk that was full.
   opened.identity.setGroups(named!);
   const disk = new JournalDisk(opened.disk.image());
   const identity = openDataDirectory(disk, { name: "b1", newReplicaId: () => "r1" });
-  const setGroups = () => {
+  identity.setGroups = () => {
     throw new TrilogError("disk_full", "Cannot store: a test says so");
   };
-  const full = openWith(disk, {
-    replicaId: identity.replicaId,
-    cluster: identity.cluster,
-    stored: identity.stored,
-    groups: identity.groups,
-    setGroups,
-  });
+  const full = openWith(disk, identity);
   assertEquals([...full.all()].map(({ notes }) => notes.groupId).sort(), ["g", "other"]);
 });
 
 Deno.test("a replica that is removed to make room on a full disk is named no more", async () => {
-  const made = openImage(await directoryWith());
-  await createUsed(made);
-  const disk = new JournalDisk(made.disk.image());
-  const identity = openDataDirectory(disk, { name: "b1", newReplicaId: () => "r1" });
+  const { disk, identity, hosting } = openImage(await withUsed());
+  const setGroups = identity.setGroups.bind(identity);
   let isFull = true;
-  const hosting = openWith(disk, {
-    replicaId: identity.replicaId,
-    cluster: identity.cluster,
-    stored: identity.stored,
-    get groups() {
-      return identity.groups;
-    },
-    setGroups: (groups) => {
-      // The removal of the files makes room.
-      isFull = disk.exists("groups/00000002");
-      if (isFull) throw new TrilogError("disk_full", "Cannot store: a test says so");
-      identity.setGroups(groups);
-    },
-  });
+  identity.setGroups = (groups) => {
+    // The removal of the files makes room.
+    isFull = disk.exists("groups/00000002");
+    if (isFull) throw new TrilogError("disk_full", "Cannot store: a test says so");
+    setGroups(groups);
+  };
   hosting.delete(hosting.get("g")!);
   assertEquals(isFull, false);
   assertEquals(identity.groups?.map(({ group }) => group), ["other@1"]);

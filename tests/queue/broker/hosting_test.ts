@@ -10,7 +10,8 @@ import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
 import { groupDirectory, NOTES_FILE } from "../../../lib/consensus/storage/layout.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { ATTEMPT_MS, CLUSTER, codeOf, TestBrokers } from "./cluster.ts";
+import { orCode } from "../../refusals.ts";
+import { ATTEMPT_MS, CLUSTER, codeOf, NAMES, TestBrokers } from "./cluster.ts";
 import { batchOf, sentBy } from "../partition/support.ts";
 
 /** Waits until the leader's report names exactly these brokers as the settled voters. */
@@ -35,12 +36,14 @@ function rot(cluster: TestBrokers, name: string, directory: string): void {
 }
 
 function isServed(partition: ServedPartition): boolean {
-  try {
-    partition.requireLeader("use");
-    return true;
-  } catch {
-    return false;
-  }
+  return orCode(() => partition.requireLeader("use")) === undefined;
+}
+
+/** Waits until these brokers have the newest assignments. */
+async function informed(cluster: TestBrokers, ...names: string[]): Promise<void> {
+  const { managers } = cluster;
+  const knows = (id: string) => managers.heartbeats.get(id)!.assignmentVersion === managers.version;
+  await cluster.until("the assignments are known", () => cluster.ids(...names).every(knows));
 }
 
 Deno.test("a killed leader's partition goes on, and moves back when it has caught up", async () => {
@@ -57,11 +60,10 @@ Deno.test("a killed leader's partition goes on, and moves back when it has caugh
 Deno.test("all brokers killed and started without managers elect, and have everything", async () => {
   await using cluster = await TestBrokers.hosting(3);
   for (let batch = 0; batch < 10; batch += 1) await cluster.deliver(sentBy(7, batch));
-  const names = ["b1", "b2", "b3"];
-  const listen = names.map((name) => cluster.get(name).broker.address);
-  await Promise.all(names.map((name) => cluster.kill(name)));
+  const listen = NAMES.map((name) => cluster.get(name).broker.address);
+  await Promise.all(NAMES.map((name) => cluster.kill(name)));
   cluster.managers.silent = true;
-  names.forEach((name, at) => cluster.start(name, listen[at]));
+  NAMES.forEach((name, at) => cluster.start(name, listen[at]));
   assertEquals(await cluster.deliver(sentBy(7, 9)), 9);
   const kept = await cluster.until("a leader", () => cluster.messages(cluster.leaders()[0]));
   assertEquals(kept.length, 10);
@@ -71,15 +73,13 @@ Deno.test("a moved partition is removed from its old broker only with a tombston
   await using cluster = await TestBrokers.start(4);
   await cluster.host("b1", "b2", "b3");
   await cluster.deliver(batchOf(5));
-  const { managers } = cluster;
-  const founders = cluster.ids("b1", "b2", "b3");
-  managers.want("g", { founders, replicas: cluster.ids("b4", "b2", "b3") });
+  cluster.want(["b4", "b2", "b3"], { founders: cluster.ids(...NAMES) });
   await settled(cluster, "b2", "b3", "b4");
   await cluster.led("b4");
   await cluster.level(5, "b4");
   assertEquals(cluster.hosted("b1")?.notes.state, "open");
   const directory = join(cluster.directory("b1"), cluster.hosted("b1")!.directory);
-  managers.bury("g", cluster.id("b1"));
+  cluster.managers.bury("g", cluster.id("b1"));
   await cluster.until("b1 removes it", () => cluster.hosted("b1") === undefined);
   assertEquals(existsSync(directory), false);
 });
@@ -88,9 +88,8 @@ Deno.test("while the partitions of a topic are deleted one by one, none of them 
   await using cluster = await TestBrokers.start(1);
   const { managers } = cluster;
   const { hosting } = cluster.get("b1").broker;
-  const replicas = cluster.ids("b1");
   const groups = ["g1", "g2", "g3"];
-  for (const group of groups) managers.want(group, { replicas, founders: replicas });
+  for (const groupId of groups) cluster.want(["b1"], { groupId });
   for (const group of groups) await cluster.led("b1", group);
   const served: number[] = [];
   const remove = hosting.delete.bind(hosting);
@@ -99,7 +98,7 @@ Deno.test("while the partitions of a topic are deleted one by one, none of them 
     remove(hosted);
   };
   managers.wanted.clear();
-  for (const group of groups) managers.bury(group, replicas[0]);
+  for (const group of groups) managers.bury(group, cluster.id("b1"));
   await cluster.until("all are deleted", () => served.length === groups.length);
   assertEquals(served, [0, 0, 0]);
 });
@@ -107,14 +106,10 @@ Deno.test("while the partitions of a topic are deleted one by one, none of them 
 Deno.test("a tombstone of an earlier epoch, or older than the replica, removes nothing", async () => {
   await using cluster = await TestBrokers.start(1);
   const { managers } = cluster;
-  const replicas = cluster.ids("b1");
-  managers.want("g", { replicas, founders: replicas, epoch: 2 });
+  cluster.want(["b1"], { epoch: 2 });
   await cluster.led("b1");
   const kept = async () => {
-    await cluster.until(
-      "the tombstone is known",
-      () => managers.heartbeats.get(cluster.id("b1"))!.assignmentVersion === managers.version,
-    );
+    await informed(cluster, "b1");
     await cluster.run(50);
     assertEquals(cluster.hosted("b1")?.notes.state, "open");
     await cluster.led("b1");
@@ -125,12 +120,9 @@ Deno.test("a tombstone of an earlier epoch, or older than the replica, removes n
   await kept();
   // A manager that is behind: it has the removal before the replica was wanted again.
   const { address } = cluster.get("b1").broker;
+  const replicaId = cluster.id("b1");
   await cluster.kill("b1");
-  managers.tombstones = [{
-    groupId: "g",
-    epoch: 2,
-    replicaId: [...managers.registered.keys()][0],
-  }];
+  managers.tombstones = [{ groupId: "g", epoch: 2, replicaId }];
   managers.version = 1;
   cluster.start("b1", address);
   await kept();
@@ -146,7 +138,7 @@ Deno.test("a wiped broker returns as another one and takes its own place as a le
   cluster.start("b3");
   await cluster.until("it registers again", () => cluster.managers.superseded.includes(old));
   assert(cluster.id("b3") !== old);
-  cluster.managers.want("g", { founders, replicas: cluster.ids("b1", "b2", "b3") });
+  cluster.want(NAMES, { founders });
   await settled(cluster, "b1", "b2", "b3");
   await cluster.level(5, "b3");
   const { directory } = cluster.get("b1").broker.process;
@@ -180,12 +172,7 @@ Deno.test("a removed broker that meets another one before a manager learns the s
 
 Deno.test("retention drops whole segments everywhere, and a new replica gets all that is kept", async () => {
   await using cluster = await TestBrokers.start(4, 4_096);
-  const founders = cluster.ids("b1", "b2", "b3");
-  cluster.managers.want("g", {
-    founders,
-    replicas: founders,
-    settings: { retentionBytes: 16_384, retentionMs: 0 },
-  });
+  cluster.want(NAMES, { settings: { retentionBytes: 16_384, retentionMs: 0 } });
   await cluster.led("b1");
   for (let batch = 0; batch < 100; batch += 1) await cluster.deliver(sentBy(7, batch * 50, 50));
   const bounds = () => cluster.partition("b1")!.machine;
@@ -197,14 +184,11 @@ Deno.test("retention drops whole segments everywhere, and a new replica gets all
     const [first] = await cluster.messages("b1", startOffset).catch(() => [""]);
     return first.startsWith(`${startOffset}:`);
   });
-  for (const name of ["b1", "b2", "b3"]) {
-    await cluster.until(
-      `${name} drops them`,
-      () => cluster.partition(name)!.replica.store.bytes() < 16_384 + 4 * 4_096,
-    );
+  for (const name of NAMES) {
+    const { store } = cluster.partition(name)!.replica;
+    await cluster.until(`${name} drops them`, () => store.bytes() < 16_384 + 4 * 4_096);
   }
-  const replicas = cluster.ids("b4", "b2", "b3");
-  cluster.managers.want("g", { founders, replicas });
+  cluster.want(["b4", "b2", "b3"], { founders: cluster.ids(...NAMES) });
   await settled(cluster, "b2", "b3", "b4");
   await cluster.led("b4");
   const kept = bounds().startOffset;
@@ -214,20 +198,15 @@ Deno.test("retention drops whole segments everywhere, and a new replica gets all
 
 Deno.test("messages go when they are too old on all replicas, though nothing is written any more", async () => {
   await using cluster = await TestBrokers.start(3);
-  const founders = cluster.ids("b1", "b2", "b3");
-  const { managers } = cluster;
   const retain = async (retentionMs: number) => {
-    const settings = { retentionBytes: 0, retentionMs };
-    managers.want("g", { founders, replicas: founders, settings });
-    const knows = (id: string) =>
-      managers.heartbeats.get(id)!.assignmentVersion === managers.version;
-    await cluster.until("all know it", () => founders.every(knows));
+    cluster.want(NAMES, { settings: { retentionBytes: 0, retentionMs } });
+    await informed(cluster, ...NAMES);
   };
   // While messages are written or read none may go.
   await retain(0);
   await cluster.led("b1");
   for (let batch = 0; batch < 10; batch += 1) await cluster.deliver(sentBy(7, batch * 50, 50));
-  const partitions = ["b1", "b2", "b3"].map((name) => cluster.partition(name)!);
+  const partitions = NAMES.map((name) => cluster.partition(name)!);
   const bytes = partitions[0].replica.store.bytes();
   await retain(1_000);
   for (const { machine, replica } of partitions) {
@@ -235,13 +214,10 @@ Deno.test("messages go when they are too old on all replicas, though nothing is 
     await cluster.until("their room is free", () => replica.store.bytes() < bytes / 4);
   }
   assertEquals(await codeOf(cluster.fetch("b1", 0)), "offset_out_of_range");
-  const { lastIndex } = cluster.partition("b1")!.replica.raft;
+  const { raft } = partitions[0].replica;
+  const { lastIndex } = raft;
   await cluster.run(1_500);
-  assertEquals(
-    cluster.partition("b1")!.replica.raft.lastIndex,
-    lastIndex,
-    "nothing more follows",
-  );
+  assertEquals(raft.lastIndex, lastIndex, "nothing more follows");
   await retain(0);
   await cluster.deliver(sentBy(7, 500, 1));
   assertEquals(await cluster.messages("b1", 500), ["500:m0"]);
@@ -254,11 +230,8 @@ Deno.test("a full disk refuses messages, goes on serving them, and resumes by it
   disk.full = true;
   // The first one may have been taken before the disk was found full: then it waits for room.
   void cluster.produce("b1", sentBy(7, 0, 50)).catch(() => {});
-  await cluster.until(
-    "it refuses",
-    async () =>
-      await codeOf(cluster.produce("b1", sentBy(8, 0, 50), "g", ATTEMPT_MS)) === "disk_full",
-  );
+  const refusal = () => codeOf(cluster.produce("b1", sentBy(8, 0, 50), "g", ATTEMPT_MS));
+  await cluster.until("it refuses", async () => await refusal() === "disk_full");
   assertEquals((await cluster.messages("b1")).length, 50);
   disk.full = false;
   for (const producer of [7, 8]) {
@@ -270,13 +243,11 @@ Deno.test("a full disk refuses messages, goes on serving them, and resumes by it
 Deno.test("where every disk is full the leader stays and serves; where one is, another leads", async () => {
   await using cluster = await TestBrokers.hosting(3);
   await cluster.deliver(sentBy(7, 0, 50));
-  const disks = ["b1", "b2", "b3"].map((name) => cluster.get(name).disk);
+  const disks = NAMES.map((name) => cluster.get(name).disk);
   for (const disk of disks) disk.full = true;
   void cluster.produce("b1", sentBy(7, 50, 50)).catch(() => {});
-  await cluster.until(
-    "it refuses",
-    async () => await codeOf(cluster.produce("b1", sentBy(8, 0, 50), "g", 300)) === "disk_full",
-  );
+  const refusal = () => codeOf(cluster.produce("b1", sentBy(8, 0, 50), "g", 300));
+  await cluster.until("it refuses", async () => await refusal() === "disk_full");
   // Three times as long as a stalled disk is borne with elsewhere.
   await cluster.run(1_800);
   assertEquals(cluster.leaders(), ["b1"]);
@@ -285,7 +256,7 @@ Deno.test("where every disk is full the leader stays and serves; where one is, a
   disks[2].full = false;
   const leader = await cluster.until("another leads", () => {
     const [name] = cluster.leaders();
-    return name !== undefined && name !== "b1" ? name : null;
+    return name !== "b1" && name;
   });
   assertEquals(await cluster.deliver(sentBy(7, 50, 50)), 50);
   assertEquals((await cluster.messages(leader)).length >= 100, true);
@@ -296,14 +267,13 @@ Deno.test("where every disk is full the leader stays and serves; where one is, a
 
 Deno.test("a replica that has rotted is fenced, and is rebuilt without its old life", async () => {
   await using cluster = await TestBrokers.hosting(3);
-  const others = cluster.ids("b1", "b2", "b3");
-  cluster.managers.want("sound", { founders: others, replicas: others });
+  const identity = cluster.id("b2");
+  cluster.want(NAMES, { groupId: "sound" });
   await cluster.led("b1", "sound");
   for (let batch = 0; batch < 20; batch += 1) await cluster.deliver(sentBy(7, batch * 50, 50));
   await cluster.level(1_000, "b2");
   const { directory } = cluster.hosted("b2")!;
   await cluster.kill("b2");
-  const identity = others[1];
   rot(cluster, "b2", directory);
   cluster.start("b2");
   assertEquals(cluster.hosted("b2")?.notes.state, "quarantined");
@@ -313,10 +283,7 @@ Deno.test("a replica that has rotted is fenced, and is rebuilt without its old l
   await settled(cluster, "b1", "b2", "b3");
   assertEquals(cluster.id("b2"), identity);
   assert(cluster.hosted("b2")!.notes.rejoinFence.index > 0);
-  assertEquals(
-    [...Deno.readDirSync(cluster.directory("b2"))].some(({ name }) => name.startsWith("set-aside")),
-    true,
-  );
+  assert(existsSync(join(cluster.directory("b2"), "set-aside-00000001")));
   await cluster.kill("b1");
   assertEquals(await cluster.deliver(sentBy(7, 1_000)), 1_000);
 });
@@ -412,7 +379,7 @@ Deno.test("a founder without its group's directory does not found again, and is 
 Deno.test("a replica that the managers have seen begin is never begun again by itself", async () => {
   await using cluster = await TestBrokers.hosting(3);
   await cluster.deliver(batchOf(5));
-  const replicas = cluster.ids("b1", "b2", "b3");
+  const replicas = cluster.ids(...NAMES);
   const { address } = cluster.get("b2").broker;
   const { commitIndex } = cluster.hosted("b1")!.partition!.replica.raft;
   await cluster.kill("b2");
@@ -428,21 +395,16 @@ Deno.test("a replica that the managers have seen begin is never begun again by i
   await cluster.level(5, "b2");
   await settled(cluster, "b1", "b2", "b3");
   const { rejoinFence } = cluster.hosted("b2")!.notes;
-  assert(
-    rejoinFence.index > commitIndex,
-    "its group let the former replica go, and then took it in",
-  );
+  assert(rejoinFence.index > commitIndex, "its group let the former replica go, then took it in");
 });
 
 Deno.test("a replica that began before is held as lost, and a fresh one votes above its fence only", async () => {
   await using cluster = await TestBrokers.start(1);
-  const replicas = cluster.ids("b1");
-  const { managers } = cluster;
-  managers.want("g", { replicas, founders: replicas, bootstrap: false, begun: true });
+  cluster.want(["b1"], { bootstrap: false, begun: true });
   const lost = await cluster.until("it is held", () => cluster.hosted("b1") ?? null);
   assertEquals([lost.notes.state, lost.partition], ["quarantined", null]);
   const fresh = { founders: ["another"], bootstrap: false, membershipIndex: 7, leaderTerm: 3 };
-  managers.want("g2", { replicas, ...fresh });
+  cluster.want(["b1"], { groupId: "g2", ...fresh });
   const made = await cluster.until("it is made", () => cluster.hosted("b1", "g2") ?? null);
   assertEquals([made.notes.state, made.notes.rejoinFence], ["open", { index: 7, term: 3 }]);
 });
@@ -472,10 +434,7 @@ Deno.test("a quarantined leader of a quiet group is rebuilt", async () => {
   await cluster.level(5, "b1", "b2", "b3");
   await cluster.until("it rests", () => cluster.partition("b2")?.replica.quiescent);
   const { hosting } = cluster.get("b1").broker;
-  hosting.quarantine(
-    cluster.hosted("b1")!,
-    new TrilogError("corrupt", "Cannot trust it: a test"),
-  );
+  hosting.quarantine(cluster.hosted("b1")!, new TrilogError("corrupt", "Cannot trust it: a test"));
   await cluster.level(5, "b1");
   await settled(cluster, "b1", "b2", "b3");
 });

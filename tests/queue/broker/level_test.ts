@@ -1,12 +1,11 @@
 import { assertEquals } from "@std/assert";
 import { batchOf } from "../partition/support.ts";
-import { TestBrokers } from "./cluster.ts";
+import { NAMES, TestBrokers } from "./cluster.ts";
 
 Deno.test("a partition gets the cluster's level when it is next written to, without an offset", async () => {
   await using cluster = await TestBrokers.hosting(3);
   await cluster.produce("b1", batchOf(2));
-  const levels = () =>
-    ["b1", "b2", "b3"].map((name) => cluster.partition(name)!.replica.applied.level);
+  const levels = () => NAMES.map((name) => cluster.partition(name)!.replica.applied.level);
   assertEquals(levels(), [1, 1, 1]);
   cluster.managers.level = 2;
   await cluster.until("b1 hears of it", () => cluster.get("b1").broker.level === 2);

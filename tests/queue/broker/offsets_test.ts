@@ -47,9 +47,7 @@ Deno.test("attack: small compressed batches that claim a late time keep a search
   let isOver = false;
   const found = at(world, 5_000).finally(() => isOver = true);
   let turns = 0;
-  for (; !isOver; turns += 1) {
-    await new Promise<void>((resolve) => systemClock.nextTurn(resolve));
-  }
+  for (; !isOver; turns += 1) await new Promise<void>((resolve) => systemClock.nextTurn(resolve));
   assertEquals(await found, 100);
   assert(turns > 10, `${turns} turns for 100 mebibytes`);
 });
@@ -58,12 +56,8 @@ Deno.test("attack: a client fills the state of a partition with remarks on offse
   const kept = new Positions(null, () => 1).in(new PartitionWorld().partition);
   const keep = (bytes: number) => {
     const position = { groupId: "g", epoch: 1, group: "group", born: 1, generation: 1, offset: 0 };
-    return keepOffset(kept, {
-      ...position,
-      metadata: "m".repeat(bytes),
-      leaderEpoch: null,
-      member: "",
-    });
+    const remarks = { metadata: "m".repeat(bytes), leaderEpoch: null };
+    return keepOffset(kept, { ...position, ...remarks, member: "" });
   };
   assertEquals(await keep(limits.offsetMetadataBytes), { offset: 0 });
   await rejectsWith("invalid_argument", () => keep(limits.offsetMetadataBytes + 1));

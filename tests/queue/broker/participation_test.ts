@@ -11,6 +11,7 @@ import { listOffsets } from "../../../lib/queue/broker/offsets.ts";
 import type { Coordinators } from "../../../lib/queue/broker/participation.ts";
 import { produce } from "../../../lib/queue/broker/producing.ts";
 import type { EndedTransaction } from "../../../lib/queue/partition/commands.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { PartitionWorld } from "./partition_world.ts";
 
 const P = 2 ** 51;
@@ -19,7 +20,7 @@ const where = { groupId: "g", epoch: 1 };
 /** A partition, the coordinator of its transactions, and producers that write to it. */
 class Cluster extends PartitionWorld {
   /** Open transactions that the partition was added to. */
-  readonly open = new Set<number>();
+  readonly open: Set<number>;
   /** Producers that the leader has asked about. */
   readonly asked: number[] = [];
   /** The coordinator's answers wait for it. */
@@ -28,8 +29,10 @@ class Cluster extends PartitionWorld {
   private readonly sequences = new Map<number, number>();
   private decision = 0;
 
-  constructor() {
+  /** `open`: producers whose transactions are open at first. */
+  constructor(...open: number[]) {
     super();
+    this.open = new Set(open);
     this.replica.level = this.applier.level = 2;
     this.partition.participation.coordinators = {
       prepare: () => Promise.resolve(),
@@ -77,10 +80,9 @@ function valuesOf(batch: Uint8Array): string[] {
 }
 
 Deno.test("a transaction's first batch waits for the coordinator, and those behind it keep their order", async () => {
-  const cluster = new Cluster();
+  const cluster = new Cluster(P);
   const { promise, resolve } = deferred<void>();
   cluster.held = promise;
-  cluster.open.add(P);
   const sent = [cluster.send("a", P), cluster.send("b", P), cluster.send("plain")];
   assertEquals(await sent[2], 0);
   resolve();
@@ -98,8 +100,7 @@ Deno.test("a transaction's first batch waits for the coordinator, and those behi
 
 Deno.test("a batch that comes in the moment of the coordinator's answer overtakes none", async () => {
   for (let steps = 0; steps < 20; steps += 1) {
-    const cluster = new Cluster();
-    cluster.open.add(P);
+    const cluster = new Cluster(P);
     const first = cluster.send("a", P);
     for (let step = 0; step < steps; step += 1) await Promise.resolve();
     assertEquals(await Promise.all([first, cluster.send("b", P)]), [0, 1], `after ${steps} steps`);
@@ -110,18 +111,15 @@ Deno.test("a batch of a former owner is told of the next one", async () => {
   const cluster = new Cluster();
   const { participation } = cluster.partition;
   await participation.close([{ ...cluster.ended(P, false), producerEpoch: 1 }]);
-  const { code, message } = await assertRejects(() => cluster.send("late", P), TrilogError);
-  assertEquals([code, message.includes("epoch 1 goes on")], ["producer_fenced", true]);
+  await rejectsWith("producer_fenced", () => cluster.send("late", P), "epoch 1 goes on");
   assertEquals(cluster.asked, []);
   // The same where only the coordinator knows it yet.
   cluster.outcome = { ...cluster.ended(P + 1, false), producerEpoch: 1 };
-  const other = await assertRejects(() => cluster.send("late", P + 1), TrilogError);
-  assertEquals(other.message.includes("epoch 1 goes on"), true);
+  await rejectsWith("producer_fenced", () => cluster.send("late", P + 1), "epoch 1 goes on");
 });
 
 Deno.test("a batch that comes after the end of its transaction opens nothing", async () => {
-  const cluster = new Cluster();
-  cluster.open.add(P);
+  const cluster = new Cluster(P);
   await cluster.send("a", P);
   await cluster.close(P, false);
   await assertRejects(() => cluster.send("late", P), NotInTransaction);
@@ -148,8 +146,7 @@ Deno.test("ends that come in one turn share an entry, and known ones need none",
 });
 
 Deno.test("readers of committed messages come to the first open transaction, and see no aborted one", async () => {
-  const cluster = new Cluster();
-  for (const producer of [P, P + 1]) cluster.open.add(producer);
+  const cluster = new Cluster(P, P + 1);
   await cluster.send("a");
   await cluster.send("aborted", P);
   await cluster.send("b", P + 1);
@@ -173,15 +170,12 @@ Deno.test("readers of committed messages come to the first open transaction, and
   // Clients of the first releases know no transactions.
   const headers = after.batches.map((batch) => readBatchHeader(batch));
   assertEquals(headers.map(({ isTransactional }) => isTransactional), [false, false, false]);
-  assertEquals(headers.map(({ baseOffset, count }) => [baseOffset, count]), [[1, 0], [2, 1], [
-    3,
-    1,
-  ]]);
+  const places = headers.map(({ baseOffset, count }) => [baseOffset, count]);
+  assertEquals(places, [[1, 0], [2, 1], [3, 1]]);
 });
 
 Deno.test("a transaction that lost its end is closed after a while as its coordinator says", async () => {
-  const cluster = new Cluster();
-  cluster.open.add(P);
+  const cluster = new Cluster(P);
   cluster.applier.timeMs = 1_000;
   await cluster.send("a", P);
   const { participation } = cluster.partition;
@@ -195,8 +189,7 @@ Deno.test("a transaction that lost its end is closed after a while as its coordi
 });
 
 Deno.test("an answer about an old transaction does not end the next one", async () => {
-  const cluster = new Cluster();
-  cluster.open.add(P);
+  const cluster = new Cluster(P);
   cluster.applier.timeMs = 1_000;
   await cluster.send("a", P);
   cluster.applier.timeMs += 16 * 60_000;

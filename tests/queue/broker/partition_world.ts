@@ -8,7 +8,6 @@ import { type Entry, EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import type { Compression } from "../../../lib/queue/batch/compression.ts";
 import { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
-import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { Applier } from "../partition/support.ts";
 import { Fetching } from "../../../lib/queue/broker/fetching.ts";
 
@@ -16,16 +15,17 @@ export const MESSAGE_BYTES = 256 * 1024;
 
 /** A leader's partition whose entries have one large message each. */
 export class PartitionWorld {
-  private readonly entries: Entry[] = [];
-  private readonly machine = new PartitionMachine();
+  protected entries: Entry[] = [];
   private readonly fetching = new Fetching(systemClock);
-  readonly applier = new Applier(this.machine);
+  applier = new Applier();
   /** How many bytes were read. */
   readBytes = 0;
   /** Entries from here on have no room on the disk. */
   writtenTo = Infinity;
   /** Entries from here on have rotted. */
   rottenFrom = Infinity;
+  /** First entry of the segment that is being written. */
+  protected segmentFirst = 1;
   readonly replica = {
     isLeader: true,
     level: 1,
@@ -35,15 +35,20 @@ export class PartitionWorld {
     onApplied: () => {},
     readBarrier: () => Promise.resolve(this.applier.index),
     propose: (command: Uint8Array) => Promise.resolve({ answer: this.appendBatch(command) }),
-    store: { firstIndex: () => 1, lastIndex: () => 0 },
-    readCommitted: (from: number, maxBytes: number) => this.read(from, maxBytes),
+    store: {
+      firstIndex: () => this.entries[0]?.index ?? this.applier.index + 1,
+      lastIndex: () => 0,
+      segmentStarts: () => [{ first: this.segmentFirst }],
+    },
+    readCommitted: (from: number, maxBytes: number) => this.readEntries(from, maxBytes),
   };
-  readonly partition = new ServedPartition(
-    { groupId: "g", epoch: 1, topic: "t", partition: 0 },
-    this.machine,
-    this.replica as unknown as Replica,
-    systemClock,
-  );
+  partition = this.served();
+
+  protected served(): ServedPartition {
+    const identity = { groupId: "g", epoch: 1, topic: "t", partition: 0 };
+    const replica = this.replica as unknown as Replica;
+    return new ServedPartition(identity, this.applier.machine, replica, systemClock);
+  }
 
   append(timestampMs: number, compression: Compression = "none"): void {
     const builder = new BatchBuilder();
@@ -60,12 +65,12 @@ export class PartitionWorld {
   /** Or a command; returns the machine's answer. */
   appendBatch(data: Uint8Array): Packable {
     const answer = this.applier.data(data);
-    const { index } = this.applier;
-    this.entries.push({ index, term: 1, timeMs: 0, kind: EntryKind.command, data });
+    const { index, timeMs } = this.applier;
+    this.entries.push({ index, term: 1, timeMs: timeMs ?? 0, kind: EntryKind.command, data });
     return answer;
   }
 
-  private read(from: number, maxBytes: number): Entry[] {
+  private readEntries(from: number, maxBytes: number): Entry[] {
     if (from >= this.rottenFrom) throw new TrilogError("unavailable", "Cannot read entries: rot");
     const found: Entry[] = [];
     let bytes = 0;

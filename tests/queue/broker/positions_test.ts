@@ -17,9 +17,8 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { homeOf } from "../../../lib/queue/client/homes.ts";
 import { batchOf } from "../partition/support.ts";
-import { ATTEMPT_MS, codeOf, TestBrokers } from "./cluster.ts";
+import { ATTEMPT_MS, codeOf, NAMES, TARGET, TestBrokers } from "./cluster.ts";
 
-const TARGET = { groupId: "g", epoch: 1 };
 const GROUPS = ["a", "b", "c", "d", "e"];
 
 /** Asks whoever leads the partition, as clients do. */
@@ -105,18 +104,16 @@ Deno.test("groups and consumers go on where they were when homes take them over,
   cluster.managers.level = 2;
   await cluster.until("b1 hears of it", () => cluster.get("b1").broker.level === 2);
   await checkAll(cluster);
-  await cluster.until("the partition has handed all over", () => {
-    const machines = ["b1", "b2", "b3"].map((name) => cluster.partition(name)!.machine);
-    return machines.every(({ positionsLeft }) => positionsLeft === null);
-  });
+  const hasNone = (name: string) => cluster.partition(name)!.machine.positionsLeft === null;
+  await cluster.until("the partition has handed all over", () => NAMES.every(hasNone));
   const homes = () => [...cluster.get("b1").broker.hosting.served()].filter(({ home }) => home);
   const hasSnapshot = () => homes().some(({ replica }) => replica.store.snapshots().length > 0);
   await cluster.until("a home has a snapshot", () => hasSnapshot());
   done = true;
   await busy;
   assert(committed > 9);
-  for (const name of ["b1", "b2", "b3"]) await cluster.kill(name);
-  for (const name of ["b1", "b2", "b3"]) cluster.start(name);
+  for (const name of NAMES) await cluster.kill(name);
+  for (const name of NAMES) cluster.start(name);
   await cluster.led("b1");
   await checkAll(cluster);
   assertEquals((await ask(committedOffsetMethod, { group: "busy", born: 3 })).offset, 9);
@@ -126,10 +123,7 @@ Deno.test("groups and consumers go on where they were when homes take them over,
   const late = { ...TARGET, group: "a", generation: 5, member: "m", offset: 8 };
   assertEquals(await codeOf(cluster.call(leader, commitMethod, late)), "fenced");
   const impossible = { ...late, generation: 6, member: "n", offset: 10 };
-  assertEquals(
-    await codeOf(cluster.call(leader, commitMethod, impossible)),
-    "offset_out_of_range",
-  );
+  assertEquals(await codeOf(cluster.call(leader, commitMethod, impossible)), "offset_out_of_range");
   const next = await ask(dequeueMethod, { consumer: 1, requestId: "second", turn: 1 });
   assertEquals(next.offset, 1);
   assertEquals(await ask(deleteConsumerMethod, { consumer: 2 }), { existed: true });

@@ -1,5 +1,17 @@
 /** A replica that begins again while the managers change their mind. */
 
+import { assertEquals, assertRejects } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import type { Beginning } from "../../../lib/queue/broker/hosting.ts";
+import { LatestAssignments } from "../../../lib/queue/broker/latest_assignments.ts";
+import {
+  type BrokerContext,
+  rebuild,
+  releaseMethod,
+} from "../../../lib/queue/broker/rebuilding.ts";
+import type { Hosted } from "../../../lib/queue/broker/served_partition.ts";
+import type { AssignedReplica } from "../../../lib/queue/protocol/mod.ts";
+
 const peers = [{ replicaId: "r2", id: "b2", address: "b2:1" }];
 const nothing = { replicas: [], superseded: [], tombstones: [], peers };
 
@@ -27,14 +39,6 @@ function rebuilding(
   } as unknown as BrokerContext;
   return () => rebuild(context, quarantined, assigned as unknown as AssignedReplica);
 }
-
-import { assertEquals, assertRejects } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
-import type { Beginning, Hosted } from "../../../lib/queue/broker/hosting.ts";
-import { LatestAssignments } from "../../../lib/queue/broker/latest_assignments.ts";
-import { rebuild, releaseMethod } from "../../../lib/queue/broker/rebuilding.ts";
-import type { BrokerContext } from "../../../lib/queue/broker/replica_work.ts";
-import type { AssignedReplica } from "../../../lib/queue/protocol/mod.ts";
 
 Deno.test("a tombstone that comes while a replica is rebuilt allows the new one to be deleted", async () => {
   const assignments = new LatestAssignments();

@@ -106,12 +106,9 @@ Deno.test("a leader replaces a voter by learner, catching up and one joint chang
 });
 
 Deno.test("voters that are too many are removed, unwanted learners too", () => {
-  assertEquals(plan([want(["a", "b", "c"])], [host(lead(["a", "b", "c", "d"]))]), [
-    change(["a", "b", "c"], []),
-  ]);
-  assertEquals(plan([want(["a", "b", "c"])], [host(lead(["a", "b", "c"], { learners: ["d"] }))]), [
-    change(["a", "b", "c"], []),
-  ]);
+  for (const leading of [lead(["a", "b", "c", "d"]), lead(["a", "b", "c"], { learners: ["d"] })]) {
+    assertEquals(plan([want(["a", "b", "c"])], [host(leading)]), [change(["a", "b", "c"], [])]);
+  }
 });
 
 Deno.test("a change of mind swaps the learner before it became a voter", () => {
@@ -134,10 +131,7 @@ Deno.test("carrying out the plan over and over ends at the wanted membership, fr
   for (let seed = 0; seed < 300; seed += 1) {
     const random = new Prng(seed);
     const replicas = random.shuffled(ids).slice(0, 1 + seed % 3);
-    let leading = lead(random.shuffled(ids).slice(0, random.between(1, 5)), {
-      learners: [],
-      caughtUp: [],
-    });
+    let leading = lead(random.shuffled(ids).slice(0, random.between(1, 5)));
     let steps = 0;
     for (; steps < 10; steps += 1) {
       const [action] = plan([want(replicas)], [host(leading)]);

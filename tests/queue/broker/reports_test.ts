@@ -7,11 +7,7 @@ Deno.test("while all partitions rest a heartbeat says what the last one said, el
   const clock = new VirtualClock();
   let activity: number | null = 1;
   const hosting = { closings: 0, size: 0, served: () => [], listed: () => [] };
-  const reports = new Reports({
-    hosting: hosting as unknown as Hosting,
-    clock,
-    activity: () => activity,
-  });
+  const reports = new Reports(hosting as unknown as Hosting, clock, () => activity);
   const first = reports.lists();
   assert(reports.lists() === first);
   activity = null;

@@ -6,7 +6,6 @@ import { silentLogger } from "../../../lib/base/logger.ts";
 import { dropTrimmed, Retention } from "../../../lib/queue/broker/retention.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { decodeCommand } from "../../../lib/queue/partition/commands.ts";
-import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { Applier, batchOf } from "../partition/support.ts";
 
@@ -15,10 +14,9 @@ const LAST_STAMP_MS = 1_700_000_000_000;
 
 /** A partition whose messages lie before the last segment; `proposed` is what its leader proposed. */
 function partitionOf(present: { nowMs: number; term: number }) {
-  const written = new PartitionMachine();
-  new Applier(written).data(batchOf(5));
-  const machine = new PartitionMachine();
-  machine.restore(written.snapshot());
+  const written = new Applier();
+  written.data(batchOf(5));
+  const { machine } = written.restored();
   const proposed: string[] = [];
   const last = { index: 1, term: 1 };
   const replica = {
@@ -39,14 +37,8 @@ function partitionOf(present: { nowMs: number; term: number }) {
       return Promise.resolve();
     },
   };
-  const partition = {
-    machine,
-    replica,
-    startOffset: 0,
-    label: "t/0",
-    compaction: () => null,
-  } as unknown as ServedPartition;
-  return { partition, proposed, machine };
+  const served = { machine, replica, startOffset: 0, label: "t/0", compaction: () => null };
+  return { partition: served as unknown as ServedPartition, proposed, machine };
 }
 
 const settings = { retentionBytes: 0, retentionMs: HOUR_MS / 4 };

@@ -8,9 +8,10 @@ import { lostOffsetsMethod, surveyMethod } from "../../../lib/queue/protocol/mod
 import { codeOf, TestBrokers } from "./cluster.ts";
 import { sentBy } from "../partition/support.ts";
 
-/** Gives up epoch 1 of `g`: the log of the first of these goes on in epoch 2. */
-function recover(cluster: TestBrokers, endOffset: number, ...replicas: string[]): void {
-  cluster.managers.want("g", { replicas, founders: [], epoch: 2, recovery: { endOffset } });
+/** Gives up epoch 1 of `g`: the log of `b1` goes on in epoch 2. */
+function recover({ managers }: TestBrokers, endOffset: number): void {
+  const { replicas } = managers.wanted.get("g")!;
+  managers.want("g", { replicas, founders: [], epoch: 2, recovery: { endOffset } });
 }
 
 async function inEpoch(cluster: TestBrokers, name: string, epoch: number): Promise<void> {
@@ -23,22 +24,19 @@ function setAsides(cluster: TestBrokers, name: string): string[] {
 }
 
 /** One partition with three messages, of whose brokers only `b1` is left. */
-async function left(cluster: TestBrokers): Promise<{ ids: string[]; addresses: string[] }> {
-  await cluster.host("b1", "b2", "b3");
+async function left(): Promise<TestBrokers> {
+  const cluster = await TestBrokers.hosting(3);
   for (let batch = 0; batch < 3; batch += 1) await cluster.deliver(sentBy(7, batch));
   await cluster.led("b1");
   await cluster.messages("b1");
-  const ids = cluster.ids("b1", "b2", "b3");
-  const addresses = ["b1", "b2", "b3"].map((name) => cluster.get(name).broker.address);
   await cluster.kill("b2");
   await cluster.kill("b3");
-  return { ids, addresses };
+  return cluster;
 }
 
 Deno.test("a survivor's log goes on in the next epoch, its offsets above all that were known", async () => {
-  await using cluster = await TestBrokers.start(3);
-  const { ids, addresses } = await left(cluster);
-  recover(cluster, 10, ...ids);
+  await using cluster = await left();
+  recover(cluster, 10);
   await inEpoch(cluster, "b1", 2);
   await cluster.led("b1");
   await cluster.level(10, "b1");
@@ -47,8 +45,9 @@ Deno.test("a survivor's log goes on in the next epoch, its offsets above all tha
   assertEquals(await codeOf(cluster.fetch("b1", 0)), "unknown_group", "the old epoch is over");
   assertEquals(await codeOf(cluster.fetch("b1", 0, { epoch: 2 })), "no refusal");
   // The others return: what they have is set aside, and they learn all of it again.
-  cluster.start("b2", addresses[1]);
-  cluster.start("b3", addresses[2]);
+  for (const { id, address } of [...cluster.managers.registered.values()]) {
+    if (id !== "b1") cluster.start(id, address);
+  }
   for (const name of ["b2", "b3"]) {
     await inEpoch(cluster, name, 2);
     await cluster.level(10, name);
@@ -60,11 +59,10 @@ Deno.test("a survivor's log goes on in the next epoch, its offsets above all tha
 });
 
 Deno.test("a disk that fails while the replica of the old epoch is closed ends the broker", async () => {
-  await using cluster = await TestBrokers.start(3);
-  const { ids } = await left(cluster);
+  await using cluster = await left();
   const running = cluster.get("b1");
   running.disk.syncsFail = true;
-  recover(cluster, 10, ...ids);
+  recover(cluster, 10);
   const reason = await cluster.until("the end of b1", () => running.fatal);
   assertEquals((reason as TrilogError).code, "disk_failed");
   running.disk.syncsFail = false;
@@ -72,11 +70,10 @@ Deno.test("a disk that fails while the replica of the old epoch is closed ends t
 });
 
 Deno.test("a replica of the next epoch that cannot be named for want of room takes no part", async () => {
-  await using cluster = await TestBrokers.start(3);
-  const { ids } = await left(cluster);
+  await using cluster = await left();
   const { disk } = cluster.get("b1");
   disk.fullFor = "identity";
-  recover(cluster, 10, ...ids);
+  recover(cluster, 10);
   await cluster.until("a second attempt", () => disk.foundFull > 1);
   assertEquals(cluster.partition("b1"), null);
   disk.fullFor = "";
@@ -88,13 +85,12 @@ Deno.test("a replica of the next epoch that cannot be named for want of room tak
 });
 
 Deno.test("a log is not copied to a disk that has no room for it", async () => {
-  await using cluster = await TestBrokers.start(3);
-  const { ids } = await left(cluster);
+  await using cluster = await left();
   const { disk } = cluster.get("b1");
   const { freeBytes } = disk;
   let asked = 0;
   disk.freeBytes = () => (asked += 1, 10);
-  recover(cluster, 10, ...ids);
+  recover(cluster, 10);
   await cluster.until("a second attempt", () => asked > 6);
   assertEquals(cluster.partition("b1"), null);
   disk.freeBytes = freeBytes;
@@ -102,16 +98,14 @@ Deno.test("a log is not copied to a disk that has no room for it", async () => {
 });
 
 Deno.test("a survey shows what a replica has although its group has no leader", async () => {
-  await using cluster = await TestBrokers.start(3);
-  await left(cluster);
+  await using cluster = await left();
   const surveyed = await cluster.call("b1", surveyMethod, { groupId: "g", epoch: 1 }, 2_000);
   const { committedOffset, endOffset, lastTerm } = surveyed;
   assertEquals([committedOffset, endOffset, lastTerm > 0], [3, 3, true]);
 });
 
 Deno.test("a crash before the copy is whole leaves the old epoch, one after it both: either is finished", async () => {
-  await using cluster = await TestBrokers.start(3);
-  const { ids } = await left(cluster);
+  await using cluster = await left();
   const directory = cluster.directory("b1");
   const unfinished = join(directory, "groups", "00000009.tmp");
   const old = join(directory, cluster.hosted("b1")!.directory);
@@ -119,7 +113,7 @@ Deno.test("a crash before the copy is whole leaves the old epoch, one after it b
   Deno.mkdirSync(unfinished);
   cluster.start("b1");
   assertEquals([existsSync(unfinished), cluster.hosted("b1")!.notes.epoch], [false, 1]);
-  recover(cluster, 5, ...ids);
+  recover(cluster, 5);
   await inEpoch(cluster, "b1", 2);
   // As if it had died before the old one was set aside.
   await cluster.kill("b1");
