@@ -57,10 +57,6 @@ export class Bank {
   /** `stateBytes`: the largest state, in bytes of accounts and their histories. */
   constructor(private readonly stateBytes: number) {}
 
-  get size(): number {
-    return this.accounts.size;
-  }
-
   account(name: string): Account | undefined {
     return this.accounts.get(name);
   }
@@ -117,7 +113,7 @@ export class Bank {
 
   /** A checksum of all balances. */
   checksum(): number {
-    return mix(this.size, this.accountsSum);
+    return mix(this.accounts.size, this.accountsSum);
   }
 
   /** The state now; `changing`: accounts change while they are taken. */
@@ -212,7 +208,5 @@ function checksumOf({ number, balanceCents }: Account): number {
 }
 
 function packed({ name, balanceCents, history }: Account): PackedAccount {
-  const bytes = new Uint8Array(history.packedBytes);
-  history.copyInto(bytes, 0);
-  return [name, balanceCents, bytes];
+  return [name, balanceCents, history.pack()];
 }

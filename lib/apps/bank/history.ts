@@ -8,14 +8,13 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { EMPTY_BYTES, viewOf } from "../../base/bytes.ts";
+import { concatBytes, EMPTY_BYTES, viewOf } from "../../base/bytes.ts";
 import type { Codec } from "../../base/codec.ts";
 import { limits } from "../../base/limits.ts";
 
-export type Movement = "deposit" | "withdraw" | "transfer_in" | "transfer_out";
-
 /** Stored by their place: never reorder. */
-const MOVEMENTS: readonly Movement[] = ["deposit", "withdraw", "transfer_in", "transfer_out"];
+const MOVEMENTS = ["deposit", "withdraw", "transfer_in", "transfer_out"] as const;
+export type Movement = typeof MOVEMENTS[number];
 
 export const movement: Codec<Movement> = {
   encode: (value) => MOVEMENTS.indexOf(value),
@@ -45,10 +44,6 @@ export class HistoryRing {
   private count = 0;
   /** Place of the oldest record; other than 0 only in a ring of full size. */
   private first = 0;
-
-  get length(): number {
-    return this.count;
-  }
 
   /** Whether the next record takes the oldest one's place. */
   get isFull(): boolean {
@@ -86,16 +81,15 @@ export class HistoryRing {
     });
   }
 
-  /** Bytes that `copyInto` writes. */
   get packedBytes(): number {
     return this.count * RECORD_BYTES;
   }
 
-  /** Writes the records' bytes, oldest first, at `offset`. */
-  copyInto(target: Uint8Array, offset: number): void {
+  /** A copy of the records' bytes, oldest first. */
+  pack(): Uint8Array {
+    const { bytes, packedBytes } = this;
     const split = this.first * RECORD_BYTES;
-    target.set(this.bytes.subarray(split, this.packedBytes), offset);
-    target.set(this.bytes.subarray(0, split), offset + this.packedBytes - split);
+    return concatBytes([bytes.subarray(split, packedBytes), bytes.subarray(0, split)]);
   }
 
   /** The ring whose bytes are `packed`. */

@@ -6,7 +6,7 @@
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { StateReader } from "../../consensus/multiraft/state_stream.ts";
-import { AppMachine, type Frozen } from "../replicated_app/machine.ts";
+import { AppMachine } from "../replicated_app/machine.ts";
 import { Bank, type PackedAccount, type Totals } from "./bank.ts";
 import { bankApp } from "./application.ts";
 
@@ -21,10 +21,6 @@ export class BankMachine extends AppMachine<Bank> {
 
   totals(): Totals {
     return this.state.totals();
-  }
-
-  protected frozen(changing: boolean): Frozen {
-    return this.state.frozen(changing);
   }
 
   protected read(head: readonly Packable[], reader: StateReader): Bank {

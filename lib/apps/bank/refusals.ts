@@ -50,27 +50,17 @@ export function reasonOf(
   { code, account, balanceCents }: FieldsOf<typeof refused["fields"]>,
 ): string {
   const balance = formatCents(balanceCents ?? 0);
-  switch (code) {
-    case "insufficient_funds":
-      return `${account} has ${balance}`;
-    case "no_such_account":
-      return `there is no account ${account}`;
-    case "balance_limit":
-      return `${account} has ${balance}, and no balance goes above ` +
-        formatCents(limits.balanceCents);
-    case "storage_full":
-      return "the bank's state is full: it takes no new accounts and no movements";
-    case "same_account":
-      return `both are ${account}`;
-    case "invalid_account":
-      return "the bank does not take that account name";
-    case "invalid_amount":
-      return "the bank does not take that amount";
-    case "invalid_argument":
-      return "its request id was used for another command";
-    case "unsupported_version":
-      return "the node does not know that command: it is of another version, or no ATM";
-    default:
-      return `the bank refused it (${code})`;
-  }
+  const most = formatCents(limits.balanceCents);
+  const reasons: Partial<Record<ErrorCode, string>> = {
+    insufficient_funds: `${account} has ${balance}`,
+    no_such_account: `there is no account ${account}`,
+    balance_limit: `${account} has ${balance}, and no balance goes above ${most}`,
+    storage_full: "the bank's state is full: it takes no new accounts and no movements",
+    same_account: `both are ${account}`,
+    invalid_account: "the bank does not take that account name",
+    invalid_amount: "the bank does not take that amount",
+    invalid_argument: "its request id was used for another command",
+    unsupported_version: "the node does not know that command: it is of another version, or no ATM",
+  };
+  return reasons[code] ?? `the bank refused it (${code})`;
 }

@@ -1,11 +1,12 @@
 /**
- * The leader's care for keys with a time to live: when one is due by the leader's stamps, an
- * entry is proposed whose stamp ends it everywhere. Without it a key would live on until the next
- * command comes along.
+ * When a key is due by the leader's stamps, the leader proposes an entry whose stamp expires it on
+ * all replicas. Without that the key would live until the next command.
  */
 
+import { Chores } from "../../base/chores.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
+import { every } from "../../base/periodic.ts";
 import { kvApp } from "./application.ts";
 import type { KvMachine } from "./machine.ts";
 
@@ -23,32 +24,13 @@ export interface ExpirerOptions {
 /** How often the leader looks: a key ends at most so much later, and the time of one commit. */
 export const LOOK_MS = 50;
 
-export class Expirer {
-  private timer: Timer | null = null;
-  private proposing = false;
-
-  constructor(private readonly options: ExpirerOptions) {}
-
-  start(): void {
-    this.timer = this.options.clock.after(LOOK_MS, () => {
-      this.look();
-      this.start();
-    });
-  }
-
-  stop(): void {
-    this.timer?.cancel();
-  }
-
-  private look(): void {
-    const { machine, isLeader, stampMs, propose, logger } = this.options;
+/** Runs until it is cancelled. */
+export function startExpirer(options: ExpirerOptions): Timer {
+  const { clock, logger, machine, isLeader, stampMs, propose } = options;
+  const proposals = new Chores(logger, "keys that are due could not be ended yet");
+  return every(clock, LOOK_MS, () => {
     const dueMs = machine.nextExpiryMs;
-    if (dueMs === null || this.proposing || !isLeader() || dueMs > stampMs()) return;
-    this.proposing = true;
-    propose(kvApp.encodeCommand({ op: "expire" })).catch((error) => {
-      logger.debug("keys that are due could not be ended yet", { reason: String(error) });
-    }).finally(() => {
-      this.proposing = false;
-    });
-  }
+    if (dueMs === null || proposals.isBusy() || !isLeader() || dueMs > stampMs()) return;
+    proposals.begin(() => propose(kvApp.encodeCommand({ op: "expire" })));
+  });
 }

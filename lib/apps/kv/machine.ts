@@ -11,7 +11,7 @@ import { limits } from "../../base/limits.ts";
 import { type Packable, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import type { StateReader } from "../../consensus/multiraft/state_stream.ts";
-import { AppMachine, type Frozen } from "../replicated_app/machine.ts";
+import { AppMachine } from "../replicated_app/machine.ts";
 import { digestFrom, digestOf } from "../replicated_app/request_memory.ts";
 import { kvApp } from "./application.ts";
 import { type PackedChange, type PackedEntry, Store } from "./store.ts";
@@ -51,10 +51,6 @@ export class KvMachine extends AppMachine<Store> {
   override apply(command: Uint8Array, context: ApplyContext): Packable {
     this.state.expireUntil(context.timeMs);
     return super.apply(command, context);
-  }
-
-  protected frozen(): Frozen {
-    return this.state.frozen();
   }
 
   protected read(head: readonly Packable[], reader: StateReader): Store {

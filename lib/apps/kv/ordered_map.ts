@@ -20,15 +20,10 @@ export class OrderedMap<V> {
   /** In the order of the keys; none is empty. */
   private chunks: Chunk<V>[] = [];
   private epoch = 0;
-  private count = 0;
   /** The key that was last looked for, and its place: a change mostly follows a look at its key. */
   private sought: string | null = null;
   private slot = 0;
   private at = 0;
-
-  get size(): number {
-    return this.count;
-  }
 
   get(key: string): V | undefined {
     this.seek(key);
@@ -42,7 +37,6 @@ export class OrderedMap<V> {
     this.sought = null;
     if (slot === this.chunks.length) {
       this.chunks.push({ epoch: this.epoch, keys: [key], values: [value] });
-      this.count += 1;
       return;
     }
     const { keys, values } = this.own(slot);
@@ -52,7 +46,6 @@ export class OrderedMap<V> {
     }
     keys.splice(at, 0, key);
     values.splice(at, 0, value);
-    this.count += 1;
     if (keys.length > CHUNK_KEYS) this.split(slot);
   }
 
@@ -64,7 +57,6 @@ export class OrderedMap<V> {
     const { keys, values } = this.own(slot);
     keys.splice(at, 1);
     values.splice(at, 1);
-    this.count -= 1;
     if (keys.length === 0) this.chunks.splice(slot, 1);
     return true;
   }

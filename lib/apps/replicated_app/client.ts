@@ -12,8 +12,8 @@ import { Attempts, firstAttemptMs } from "../../consensus/node/attempts.ts";
 import type { Backend } from "../../consensus/node/backends.ts";
 import type { AnswerOf, AnyApplication, QuestionOf, RequestOf } from "./application.ts";
 import { askNode, type CommonAnswer, type CommonRequest } from "./common.ts";
-import type { Failed, Language } from "./language.ts";
-import { ticketedRequestId, UniqueTexts } from "./request_memory.ts";
+import { type Failed, failed, type Language } from "./language.ts";
+import { ticketedRequestId } from "./request_memory.ts";
 
 export interface AppClientOptions<B extends Backend = Backend> {
   readonly backend: B;
@@ -44,14 +44,15 @@ interface Made {
 
 export class AppClient<App extends AnyApplication, B extends Backend = Backend> {
   protected readonly backend: B;
-  private readonly unique: UniqueTexts;
+  /** The random part of this client's request ids, and how many it has made. */
+  private random: string | null = null;
+  private ids = 0;
 
   constructor(
     private readonly language: Language<App, unknown>,
     private readonly options: AppClientOptions<B>,
   ) {
     this.backend = options.backend;
-    this.unique = new UniqueTexts(options.unique);
   }
 
   /**
@@ -140,8 +141,7 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
     const { page } = this.language.application.options.commands[request.op];
     const items: unknown[] = [];
     for (;;) {
-      const { op } = request;
-      const question: AnyRequest = { op, ...page(request, items.at(-1)) };
+      const question: AnyRequest = { op: request.op, ...page(request, items.at(-1)) };
       const answer: AnyAnswer = await this.ask(question, attempts);
       if (answer === null || !("items" in answer)) return answer;
       for (const item of answer.items) items.push(item);
@@ -172,7 +172,8 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
       if (!certain) {
         const { name } = application.options;
         const reason = forgotten ? `the ${name} no longer remembers that request` : attempts.reason;
-        return this.unknown(request, requestId, reason);
+        const message = `Cannot determine the outcome of ${this.textOf(request)}: ${reason}`;
+        return failed({ op: request.op, code: "outcome_unknown", message, requestId });
       }
       if (!forgotten) break;
     }
@@ -190,13 +191,19 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
     const answer: AnyAnswer = await this.ask(question, attempts, !fresh);
     if (answer === null) return null;
     attempts.forgetDoubt();
-    return ticketedRequestId(answer.requests ?? 0, this.unique.next());
+    return this.nextRequestId(answer.requests ?? 0);
   }
 
   /** A new id with the count of the last answer; null before the first. */
   private knownRequestId(): string | null {
     const { requests } = this.backend;
-    return requests === null ? null : ticketedRequestId(requests, this.unique.next());
+    return requests === null ? null : this.nextRequestId(requests);
+  }
+
+  private nextRequestId(requests: number): string {
+    this.random ??= this.options.unique();
+    this.ids += 1;
+    return ticketedRequestId(requests, `${this.random}-${this.ids}`);
   }
 
   protected answered(request: AnyRequest, answer: AnyAnswer): Outcome<App> {
@@ -208,7 +215,7 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
     const code: ErrorCode = isRefusal ? answer.code : "unsupported_version";
     const reason = isRefusal ? reasonOf(answer) : "the answer is of a kind not known here";
     const message = `Cannot ${this.textOf(request)}: ${reason}`;
-    return { ok: false, failure: { op: request.op, code, message } };
+    return failed({ op: request.op, code, message });
   }
 
   /** A request that certainly had no effect and will have none. */
@@ -216,17 +223,11 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
     const { op } = request;
     const code = error === null || error.retryable ? "unavailable" : error.code;
     // What the managing node says of members is a whole sentence.
-    if (op === "member") return { ok: false, failure: { op, code, message: reason } };
+    if (op === "member") return failed({ op, code, message: reason });
     const { undone } = this.language.application.options;
     const message = `Cannot ${this.textOf(request)}: ${undone?.text ?? ""}${reason}`;
     const leader = error?.leader === undefined ? {} : { leader: error.leader };
-    return { ok: false, failure: { op, code: undone?.code ?? code, message, ...leader } };
-  }
-
-  private unknown(request: AnyRequest, requestId: string, reason: string): Failed {
-    const { op } = request;
-    const message = `Cannot determine the outcome of ${this.textOf(request)}: ${reason}`;
-    return { ok: false, failure: { op, code: "outcome_unknown", message, requestId } };
+    return failed({ op, code: undone?.code ?? code, message, ...leader });
   }
 
   private textOf(request: AnyRequest): string {

@@ -78,12 +78,8 @@ export interface Change<F extends Fields, State, Style> extends ChangeRules<F, S
 export function change<F extends Fields, State, Style>(
   rules: ChangeRules<F, State, Style>,
 ): Change<F, State, Style> {
-  const { number, fields, since } = rules;
-  return {
-    ...rules,
-    kind: "change",
-    form: new Form(number, { requestId: text, ...fields }, since),
-  };
+  const form = new Form(rules.number, { requestId: text, ...rules.fields }, rules.since);
+  return { ...rules, kind: "change", form };
 }
 
 /** What a question states. It changes nothing, and is stored nowhere. */

@@ -39,25 +39,22 @@ interface CommonCommand<Asked, Answered> extends Usage<Asked> {
   readonly answer: { readonly shown: Shown<Answered, Asked, unknown> };
 }
 
-type StatusAnswer = Extract<CommonAnswer, { kind: "status" }>;
+type AnswerOf<Kind> = Extract<CommonAnswer, { kind: Kind }>;
 
-const members: CommonCommand<object, StatusAnswer> = {
-  usage: "members",
-  summary: "every node",
-  read: () => ({}),
-  text: () => "read the members",
-  answer: {
-    shown: {
-      lines: ({ status }) => memberLines(status),
-      json: ({ status }) => ({ members: status.members }),
-    },
-  },
-};
+/** A command without arguments. `text`: what is asked, to follow "Cannot". */
+function bare<Kind>(
+  { usage, summary, text }: Readonly<Record<"usage" | "summary" | "text", string>>,
+  shown: Shown<AnswerOf<Kind>, object, unknown>,
+): CommonCommand<object, AnswerOf<Kind>> {
+  return { usage, summary, read: () => ({}), text: () => text, answer: { shown } };
+}
 
-const member: CommonCommand<
-  { readonly change: MemberChange },
-  Extract<CommonAnswer, { kind: "member" }>
-> = {
+const members = bare<"status">(
+  { usage: "members", summary: "every node", text: "read the members" },
+  { lines: ({ status }) => memberLines(status), json: ({ status: { members } }) => ({ members }) },
+);
+
+const member: CommonCommand<{ readonly change: MemberChange }, AnswerOf<"member">> = {
   usage: MEMBER_USAGE,
   summary: "change nodes; a new one is NAME=HOST:PORT",
   read: ({ args }) => ({ change: parseMemberChange(args) }),
@@ -70,49 +67,31 @@ const member: CommonCommand<
   },
 };
 
-const status: CommonCommand<object, StatusAnswer> = {
-  usage: "status",
-  summary: "this node and the others",
-  read: () => ({}),
-  text: () => "read the status",
-  answer: {
-    shown: {
-      lines: ({ status }) => statusLines(status),
-      json: ({ status: { name, ...rest } }) => ({ id: name, ...rest }),
-    },
+const status = bare<"status">(
+  { usage: "status", summary: "this node and the others", text: "read the status" },
+  {
+    lines: ({ status }) => statusLines(status),
+    json: ({ status: { name, ...rest } }) => ({ id: name, ...rest }),
   },
-};
+);
 
-const explain: CommonCommand<object, Extract<CommonAnswer, { kind: "explain" }>> = {
-  usage: "explain",
-  summary: "what is wrong, why, and what helps",
-  read: () => ({}),
-  text: () => "explain the state",
-  answer: {
-    shown: {
-      lines: ({ findings }) => findingLines(findings, Infinity).filter((line) => line !== ""),
-      json: ({ findings }) => ({ findings }),
-    },
+const explain = bare<"explain">(
+  { usage: "explain", summary: "what is wrong, why, and what helps", text: "explain the state" },
+  {
+    lines: ({ findings }) => findingLines(findings, Infinity).filter((line) => line !== ""),
+    json: ({ findings }) => ({ findings }),
   },
-};
+);
 
-const help: CommonCommand<object, Extract<CommonAnswer, { kind: "help" }>> = {
-  usage: "help",
-  summary: "this list",
-  read: () => ({}),
-  text: () => "help",
-  answer: {
-    shown: { lines: ({ commands }) => helpLines(commands), json: ({ commands }) => ({ commands }) },
-  },
-};
+const help = bare<"help">(
+  { usage: "help", summary: "this list", text: "help" },
+  { lines: ({ commands }) => helpLines(commands), json: ({ commands }) => ({ commands }) },
+);
 
-const quit: CommonCommand<object, unknown> = {
-  usage: "quit",
-  summary: "leave",
-  read: () => ({}),
-  text: () => "quit",
-  answer: { shown: { lines: () => ["bye"], json: () => ({}) } },
-};
+const quit = bare<"done">(
+  { usage: "quit", summary: "leave", text: "quit" },
+  { lines: () => ["bye"], json: () => ({}) },
+);
 
 export const commonCommands = { members, member, status, explain, help, quit };
 
@@ -135,8 +114,6 @@ export async function askNode(
   const status = await attempts.run((timeoutMs) => backend.status(timeoutMs));
   if (status === null) return null;
   if (request.op !== "explain") return { kind: "status", status };
-  return {
-    kind: "explain",
-    findings: await explainMembers(status, backend.statusAt.bind(backend)),
-  };
+  const findings = await explainMembers(status, backend.statusAt.bind(backend));
+  return { kind: "explain", findings };
 }

@@ -28,6 +28,10 @@ interface Word {
 
 export type Failed = { readonly ok: false; readonly failure: Failure };
 
+export function failed(failure: Failure): Failed {
+  return { ok: false, failure };
+}
+
 export type Parsed<Request> = { readonly ok: true; readonly request: Request } | Failed;
 
 /** A command as it is typed and as its answer reads. */
@@ -89,12 +93,12 @@ export class Language<App extends AnyApplication, Style = undefined> {
   }
 
   private parse([first, ...rest]: readonly Word[]): Parsed<RequestOf<App> | CommonRequest> {
-    const op = commandNamed(first.text);
+    const op = first.text === "exit" ? "quit" : first.text;
     try {
       return { ok: true, request: this.read(op, rest) };
     } catch (thrown) {
       const { code, message } = toTrilogError(thrown);
-      return { ok: false, failure: { op, code, message } };
+      return failed({ op, code, message });
     }
   }
 
@@ -159,8 +163,7 @@ function requestIdOf(op: string, { flags }: Typed): string | null {
 }
 
 function noCommand(state: string): Failed {
-  const message = `Cannot run a command: ${state}`;
-  return { ok: false, failure: { op: "", code: "unknown_command", message } };
+  return failed({ op: "", code: "unknown_command", message: `Cannot run a command: ${state}` });
 }
 
 /**
@@ -179,9 +182,4 @@ function splitLine(line: string): Word[] | null {
     rest = rest.slice(parts[0].length).replace(BLANKS, "");
   }
   return words;
-}
-
-/** The command that a word names: `exit` is another name of `quit`. */
-function commandNamed(word: string): string {
-  return word === "exit" ? "quit" : word;
 }

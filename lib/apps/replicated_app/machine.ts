@@ -15,11 +15,10 @@ import { type Packable, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import { StateReader, streamOf } from "../../consensus/multiraft/state_stream.ts";
 import type { AnyApplication } from "./application.ts";
-import { digestOf, RequestMemory } from "./request_memory.ts";
+import { digestOf, type PackedRequest, RequestMemory } from "./request_memory.ts";
 
 /** Snapshots of version 1 were one value: `[1, [...state, [requests ever, requests]]]`. */
 const FIRST_VERSION = 1;
-/** In version 2 remembered requests were stored as bytes. */
 const SECOND_VERSION = 2;
 const SNAPSHOT_VERSION = 3;
 
@@ -30,12 +29,14 @@ export interface Frozen {
   readonly lists: Iterable<Packable>;
 }
 
-/** What replicas compare of a state; see {@link StateMachine.checksum}. */
-interface Summed {
+interface AppState {
+  /** What replicas compare; see {@link StateMachine.checksum}. */
   checksum(): number;
+  /** The state now; `changing`: commands are applied while its lists are taken. */
+  frozen(changing: boolean): Frozen;
 }
 
-export abstract class AppMachine<State extends Summed> implements StateMachine {
+export abstract class AppMachine<State extends AppState> implements StateMachine {
   protected abstract state: State;
   private requests = new RequestMemory();
 
@@ -69,7 +70,7 @@ export abstract class AppMachine<State extends Summed> implements StateMachine {
 
   /** Equal states give equal bytes. */
   snapshot(): Uint8Array {
-    return concatBytes([...this.partsOf(this.frozen(false))]);
+    return concatBytes([...this.partsOf(this.state.frozen(false))]);
   }
 
   restore(snapshot: Uint8Array): void {
@@ -86,7 +87,7 @@ export abstract class AppMachine<State extends Summed> implements StateMachine {
 
   /** A later call ends an earlier one, whose parts must not be taken any more. */
   freeze(): Iterable<Uint8Array> {
-    return this.partsOf(this.frozen(true));
+    return this.partsOf(this.state.frozen(true));
   }
 
   requireKnown(parts: Iterable<Uint8Array>): void {
@@ -101,14 +102,12 @@ export abstract class AppMachine<State extends Summed> implements StateMachine {
     const head = reader.next() as readonly Packable[];
     const seen = head[head.length - 1] as number;
     const state = this.read(head, reader);
+    const requests = [...reader.list()].flat() as Packable[];
     this.requests = version === SECOND_VERSION
-      ? this.readOlderRequests(seen, [...reader.list()].flat() as Packable[])
-      : RequestMemory.read(seen, reader);
+      ? this.readOlderRequests(seen, requests)
+      : RequestMemory.restored(seen, requests as unknown as PackedRequest[]);
     this.state = state;
   }
-
-  /** The state now; `changing`: commands are applied while its lists are taken. */
-  protected abstract frozen(changing: boolean): Frozen;
 
   /** The state of a snapshot: `reader` brings its lists. */
   protected abstract read(head: readonly Packable[], reader: StateReader): State;
@@ -135,8 +134,13 @@ export abstract class AppMachine<State extends Summed> implements StateMachine {
     this.state = state;
   }
 
-  private readOlderRequests(seen: number, requests: readonly Packable[]): RequestMemory {
-    return RequestMemory.readOlder(seen, requests, (command) => this.olderDigest(command));
+  /** Versions 1 and 2 store the command and the answer of a request as bytes. */
+  private readOlderRequests(seen: number, stored: readonly Packable[]): RequestMemory {
+    const requests = stored.map((request): PackedRequest => {
+      const [id, command, answer] = request as readonly [string, Uint8Array, Uint8Array];
+      return [id, this.olderDigest(command), unpack(answer)];
+    });
+    return RequestMemory.restored(seen, requests);
   }
 
   /** The first version is no stream, and judged where it is restored. */
@@ -156,13 +160,8 @@ export abstract class AppMachine<State extends Summed> implements StateMachine {
   }
 }
 
-function* framesOf(
-  head: Packable,
-  lists: Iterable<Packable>,
-  requests: Iterable<Packable>,
-): Generator<Packable, void, void> {
+function* framesOf(head: Packable, ...lists: Iterable<Packable>[]): Iterable<Packable> {
   yield head;
-  yield* lists;
-  yield* requests;
+  for (const list of lists) yield* list;
   yield null;
 }

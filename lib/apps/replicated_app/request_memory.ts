@@ -10,8 +10,8 @@
  */
 
 import type { ErrorCode } from "../../base/errors.ts";
-import { type Packable, unpack } from "../../base/msgpack.ts";
-import { batched, type StateReader } from "../../consensus/multiraft/state_stream.ts";
+import type { Packable } from "../../base/msgpack.ts";
+import { batched } from "../../consensus/multiraft/state_stream.ts";
 import { crc32c } from "../../queue/batch/crc32c.ts";
 import { hashOf, IdRing } from "./id_ring.ts";
 
@@ -23,24 +23,9 @@ const FRAME_BYTES = 64 * 1024;
 /** About what a request takes in a snapshot beside its id. */
 const REQUEST_BYTES = 32;
 
-/** A request id for a machine that has remembered `requests` so far; `unique` makes it one of a kind. */
+/** A request id for a machine that has remembered `requests` so far. */
 export function ticketedRequestId(requests: number, unique: string): string {
   return `t${requests}.${unique}`;
-}
-
-/** Makes texts that are unlike any other: a random one, and a number. */
-export class UniqueTexts {
-  private random: string | null = null;
-  private count = 0;
-
-  /** `newRandom` gives a text of [a-z0-9] that was never made before, such as 16 random digits. */
-  constructor(private readonly newRandom: () => string) {}
-
-  next(): string {
-    this.random ??= this.newRandom();
-    this.count += 1;
-    return `${this.random}-${this.count}`;
-  }
 }
 
 /** The requests that an id of {@link ticketedRequestId} carries; Infinity for any other id. */
@@ -117,9 +102,8 @@ export class RequestMemory {
   /** The list of all that is remembered now, oldest first, as frames of a snapshot. */
   frames(): Iterable<Packable> {
     const { oldest } = this.ring;
-    const [ids, digests, answers] = [this.ring.ids, this.digests, this.answers].map((all) =>
-      all.slice()
-    ) as [string[], number[], Packable[]];
+    const ids = this.ring.ids.slice();
+    const [digests, answers] = [this.digests.slice(), this.answers.slice()];
     const requests = function* (): Generator<PackedRequest, void, void> {
       for (let at = 0; at < ids.length; at += 1) {
         const place = (oldest + at) % ids.length;
@@ -129,36 +113,11 @@ export class RequestMemory {
     return batched(requests(), ([id]) => id.length + REQUEST_BYTES, FRAME_BYTES);
   }
 
-  /** The memory of a snapshot: `seen` requests in all, of which the next list has these. */
-  static read(seen: number, reader: StateReader): RequestMemory {
+  /** The memory of a snapshot: `seen` requests in all, of which these are remembered. */
+  static restored(seen: number, requests: readonly PackedRequest[]): RequestMemory {
     const memory = new RequestMemory();
-    for (const batch of reader.list()) memory.take(batch as readonly Packable[]);
+    for (const [id, digest, answer] of requests) memory.remember(id, digest, answer);
     memory.count = seen;
     return memory;
-  }
-
-  /**
-   * The memory of an older snapshot, which has the commands and answers as bytes: `seen` requests in
-   * all, of which these are remembered. `digest` is that of a stored command.
-   */
-  static readOlder(
-    seen: number,
-    requests: Iterable<Packable>,
-    digest: (command: Uint8Array) => number,
-  ): RequestMemory {
-    const memory = new RequestMemory();
-    for (const request of requests) {
-      const [id, command, answer] = request as readonly [string, Uint8Array, Uint8Array];
-      memory.remember(id, digest(command), unpack(answer));
-    }
-    memory.count = seen;
-    return memory;
-  }
-
-  private take(requests: Iterable<Packable>): void {
-    for (const request of requests) {
-      const [id, digest, answer] = request as PackedRequest;
-      this.remember(id, digest, answer);
-    }
   }
 }

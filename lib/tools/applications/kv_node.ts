@@ -1,7 +1,7 @@
 /** A node of the key-value store. */
 
 import { kvApp } from "../../apps/kv/application.ts";
-import { Expirer } from "../../apps/kv/expirer.ts";
+import { startExpirer } from "../../apps/kv/expirer.ts";
 import { KvMachine } from "../../apps/kv/machine.ts";
 import { WATCH_METHOD, Watching } from "../../apps/kv/watching.ts";
 import { serveFirstClients } from "../../consensus/node/first_clients.ts";
@@ -22,7 +22,7 @@ export async function runNode(context: KvContext): Promise<number> {
     const watching = new Watching({ clock, machine, replica: () => node.replica });
     node.process.rpc.handle(WATCH_METHOD, (params, { signal }) => watching.serve(params, signal));
     serveFirstClients(node, WATCH_METHOD);
-    const expirer = new Expirer({
+    const expirer = startExpirer({
       clock,
       logger,
       machine,
@@ -30,10 +30,9 @@ export async function runNode(context: KvContext): Promise<number> {
       stampMs: () => node.replica?.stampMs() ?? 0,
       propose: (command) => node.service.command(command),
     });
-    expirer.start();
     const page = serveGroup(node, { ...options, onFatal });
     const stop = async () => {
-      expirer.stop();
+      expirer.cancel();
       watching.stop();
       await page?.stop();
       await node.stop();

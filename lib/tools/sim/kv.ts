@@ -8,7 +8,7 @@ import { silentLogger } from "../../base/logger.ts";
 import type { Prng } from "../../base/prng.ts";
 import { type Answer, type Command, kvApp, type Question } from "../../apps/kv/application.ts";
 import type { KeyValue } from "../../apps/kv/commands/get.ts";
-import { Expirer } from "../../apps/kv/expirer.ts";
+import { startExpirer } from "../../apps/kv/expirer.ts";
 import { KvMachine } from "../../apps/kv/machine.ts";
 import type { Index } from "../../consensus/raft/types.ts";
 import type { Noted } from "./command_watch.ts";
@@ -26,14 +26,14 @@ export const kvWorkload: WorkloadSpec<Command, Read, Answer, KvMachine> = {
   newMachine: () => new KvMachine(),
   newReference: () => new KvReference(),
   background: (machine, { clock, replica }, service) =>
-    new Expirer({
+    void startExpirer({
       clock,
       logger: silentLogger,
       machine,
       isLeader: () => replica.isLeader,
       stampMs: () => replica.stampMs(),
       propose: (command) => service.command(command),
-    }).start(),
+    }),
   app: kvApp,
   requestIdOf: (command) => command.op === "expire" ? null : command.requestId,
   drawCommand: draw,

@@ -1,5 +1,5 @@
-import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { assertEquals } from "@std/assert";
+import { throwsWith } from "../../refusals.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { formatCents, isAmount, parseAmount } from "../../../lib/apps/bank/amounts.ts";
 
@@ -28,48 +28,24 @@ for (const [text, cents] of ACCEPTED) {
   });
 }
 
-const REFUSED: readonly (readonly [string, string])[] = [
-  ["-5", "digits"],
-  ["+5", "digits"],
-  ["1.234", "at most two more after a point"],
-  ["1e3", "digits"],
-  ["NaN", "digits"],
-  ["Infinity", "digits"],
-  ["0x10", "digits"],
-  ["1_000", "digits"],
-  ["1,000", "digits"],
-  ["1,5", "digits"],
-  ["99999999999999999999", "must not be above 90000000000000.00"],
-  ["90000000000000.01", "must not be above 90000000000000.00"],
-  ["9".repeat(400), "must not be above 90000000000000.00"],
-  ["", "digits"],
-  [" ", "digits"],
-  ["5 ", "digits"],
-  [" 5", "digits"],
-  ["5\n", "digits"],
-  ["5\0", "digits"],
-  ["5x", "digits"],
-  ["x5", "digits"],
-  ["$5", "digits"],
-  ["5.", "digits"],
-  [".5", "digits"],
-  [".", "digits"],
-  ["1.2.3", "digits"],
-  ["--5", "digits"],
-  ["\u0663", "digits"],
-  ["\uff15", "digits"],
-  ["1\u20ac", "digits"],
-  ["0", "must be above zero"],
-  ["0.0", "must be above zero"],
-  ["000.00", "must be above zero"],
-  ["-0", "digits"],
+const TOO_HIGH = "must not be above 90000000000000.00";
+const refused = (why: string, ...texts: string[]) => texts.map((text) => [text, why]);
+
+const REFUSED = [
+  // Signs, other notations of numbers, and separators.
+  ...refused("digits", "-5", "+5", "--5", "-0", "1e3", "NaN", "Infinity", "0x10"),
+  ...refused("digits", "1_000", "1,000", "1,5", "5.", ".5", ".", "1.2.3"),
+  // Blanks, other characters, and digits of other scripts.
+  ...refused("digits", "", " ", "5 ", " 5", "5\n", "5\0"),
+  ...refused("digits", "5x", "x5", "$5", "1\u20ac", "\u0663", "\uff15"),
+  ...refused("at most two more after a point", "1.234"),
+  ...refused("must be above zero", "0", "0.0", "000.00"),
+  ...refused(TOO_HIGH, "99999999999999999999", "90000000000000.01", "9".repeat(400)),
 ];
 
 for (const [text, why] of REFUSED) {
   Deno.test(`the amount ${JSON.stringify(text.slice(0, 30))} is refused: ${why}`, () => {
-    const error = assertThrows(() => parseAmount(text), TrilogError);
-    assertEquals(error.code, "invalid_amount");
-    assertStringIncludes(error.message, why);
+    const error = throwsWith("invalid_amount", () => parseAmount(text), why);
     assertEquals(/\p{C}/u.test(error.message), false, "the message has no control character");
   });
 }

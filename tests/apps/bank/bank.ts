@@ -13,13 +13,10 @@ import { type AtmClient, type BankOutcome, language } from "../../../lib/apps/ba
 type WithoutId<T> = T extends unknown ? Omit<T, "requestId"> : never;
 
 export class Bank {
-  readonly machine: BankMachine;
   index = 0;
   private ids = 0;
 
-  constructor(machine = new BankMachine()) {
-    this.machine = machine;
-  }
+  constructor(readonly machine = new BankMachine()) {}
 
   /** Applies a command under an id of its own. */
   run(command: WithoutId<Command>): Answer {
@@ -58,13 +55,29 @@ export class Bank {
     const answer = this.ask({ op: "balance", account });
     return answer.kind === "balance" ? answer.balanceCents : null;
   }
+
+  /** A second bank at the same index, restored from this one's snapshot. */
+  restored(machine = new BankMachine()): Bank {
+    machine.restore(this.machine.snapshot());
+    return Object.assign(new Bank(machine), { index: this.index });
+  }
 }
 
-/** A second machine that was restored from the first one's snapshot. */
-export function restored(machine: BankMachine): BankMachine {
-  const copy = new BankMachine();
-  copy.restore(machine.snapshot());
-  return copy;
+export function codeOf(answer: Answer): string {
+  return answer.kind === "refused" ? answer.code : "ok";
+}
+
+export function balanceIs(account: string, balanceCents: number): Answer {
+  return { kind: "balance", account, balanceCents };
+}
+
+/** The answer to a transfer from alice to bob. */
+export function transferred(fromCents: number, toCents: number): Answer {
+  return { kind: "transferred", from: "alice", to: "bob", fromCents, toCents };
+}
+
+export function accountsAre(...items: [name: string, cents: number][]): Answer {
+  return { kind: "accounts", items, more: false };
 }
 
 /** What a typed line comes to at a client; null for a line of blanks. */

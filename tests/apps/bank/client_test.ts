@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertLessOrEqual, assertStringIncludes } from "@std/assert";
-import { sleep } from "../../../lib/base/clock.ts";
-import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
+import { always, type Fate, Line } from "../line.ts";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { bankApp } from "../../../lib/apps/bank/application.ts";
 import {
@@ -11,116 +11,21 @@ import {
   SHORTEST_TIMEOUT_MS,
 } from "../../../lib/apps/bank/client.ts";
 import { REQUEST_WINDOW } from "../../../lib/apps/replicated_app/request_memory.ts";
-import type {
-  MemberChange,
-  MemberState,
-  NodeStatus,
-} from "../../../lib/consensus/node/protocol.ts";
 import { serveRepl } from "../../../lib/tools/cli/repl.ts";
-import type { Backend } from "../../../lib/consensus/node/backends.ts";
-import { Bank, bankLine } from "./bank.ts";
+import { accountsAre, balanceIs, Bank, bankLine, transferred } from "./bank.ts";
 import { STATUS } from "../../consensus/node/node_status.ts";
-import { VirtualClock } from "../../virtual_time.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
-
-/**
- * What happens to one call: nothing bad, an error before or after the bank took it ("slow": when
- * the time is up), or silence until then.
- */
-type Fate =
-  | "ok"
-  | { readonly before: ErrorCode; readonly slow?: true }
-  | { readonly after: ErrorCode }
-  | "hangs before"
-  | "hangs after";
-
-/** A bank behind a line that fails as the test asks; calls beyond the list go well. */
-class Line implements Backend {
-  readonly bank = new Bank();
-  readonly commands: string[] = [];
-  stale = 0;
-  readonly removed = new Set<string>();
-  /** The nearest replica knows of no request at all. */
-  lags = false;
-  calls = 0;
-  /** As the last answer said; null until one came. */
-  requests: number | null = null;
-  constructor(
-    readonly clock: VirtualClock,
-    readonly commandFates: Fate[] = [],
-    readonly queryFates: Fate[] = [],
-  ) {}
-
-  command(command: Uint8Array, timeoutMs: number): Promise<Packable> {
-    const decoded = bankApp.decodeCommand(command)!;
-    this.commands.push(decoded.requestId);
-    const fate = this.commandFates.shift() ?? "ok";
-    return this.suffer(fate, timeoutMs, () => this.bank.applyBytes(command));
-  }
-
-  query(question: Uint8Array, stale: boolean, timeoutMs: number): Promise<Packable> {
-    if (stale) this.stale += 1;
-    const fate = stale ? "ok" : this.queryFates.shift() ?? "ok";
-    if (bankApp.decodeQuestion(question)!.op !== "requests") {
-      assert(!stale, "only counts may be old");
-    }
-    if (stale && this.lags) {
-      this.requests = 0;
-      return Promise.resolve(bankApp.answers.encode({ kind: "requests", requests: 0 }));
-    }
-    return this.suffer(fate, timeoutMs, () => this.bank.machine.query(question));
-  }
-
-  status(timeoutMs: number): Promise<NodeStatus> {
-    return this.suffer(this.queryFates.shift() ?? "ok", timeoutMs, () => STATUS);
-  }
-
-  statusAt(): Promise<NodeStatus> {
-    return Promise.resolve(STATUS);
-  }
-
-  changeMember(change: MemberChange, timeoutMs: number): Promise<MemberState> {
-    if (change.action === "remove" && this.removed.has(change.name)) {
-      const error = new TrilogError("invalid_membership", "Cannot remove: no member has that name");
-      return Promise.reject(error);
-    }
-    const fate = this.commandFates.shift() ?? "ok";
-    return this.suffer(fate, timeoutMs, () => {
-      if (change.action === "add") return "invited";
-      this.removed.add(change.name);
-      return "removed";
-    });
-  }
-
-  private async suffer<T>(fate: Fate, timeoutMs: number, run: () => T): Promise<T> {
-    this.calls += 1;
-    await sleep(this.clock, 1);
-    if (fate === "ok") {
-      const answer = run();
-      if (!this.lags) this.requests = this.bank.machine.requestsSeen;
-      return answer;
-    }
-    if (fate === "hangs after") run();
-    if (typeof fate === "string") {
-      await sleep(this.clock, timeoutMs - 1);
-      throw new TrilogError("deadline_exceeded", "Cannot do it: no answer in time");
-    }
-    if ("after" in fate) run();
-    if ("slow" in fate) await sleep(this.clock, timeoutMs - 1);
-    throw new TrilogError("after" in fate ? fate.after : fate.before, "Cannot do it: told so");
-  }
-}
 
 class Atm {
-  readonly clock = new VirtualClock();
-  readonly line: Line;
+  readonly bank = new Bank();
+  readonly line = new Line(bankApp, this.bank);
+  readonly clock = this.line.clock;
   readonly client: AtmClient;
-  private made = 0;
 
   constructor(commandFates: Fate[] = [], queryFates: Fate[] = []) {
-    this.line = new Line(this.clock, commandFates, queryFates);
-    const unique = () => `u${this.made += 1}`;
-    this.client = new AtmClient({ backend: this.line, clock: this.clock, unique });
+    const { line: backend, clock } = this;
+    Object.assign(backend, { commandFates, queryFates });
+    let made = 0;
+    this.client = new AtmClient({ backend, clock, unique: () => `u${made += 1}` });
   }
 
   async type(line: string): Promise<BankOutcome | null> {
@@ -129,6 +34,17 @@ class Atm {
     assertLessOrEqual(this.clock.monotonicMs() - startMs, limits.answerMs);
     return outcome;
   }
+
+  /** Pushes all requests so far out of the bank's memory. */
+  passWindow(): void {
+    for (let done = 0; done <= REQUEST_WINDOW; done += 1) this.bank.deposit("bob", 1);
+  }
+}
+
+async function failureOf(atm: Atm, line: string) {
+  const outcome = await atm.type(line);
+  assert(outcome !== null && !outcome.ok, line);
+  return outcome.failure;
 }
 
 /** The answer to a line, or why it failed. */
@@ -143,45 +59,14 @@ function codeOf(outcome: BankOutcome | null): string {
   return outcome.ok ? "ok" : outcome.failure.code;
 }
 
-/** A fate for every try that fits into the promised time. */
-function always(fate: Fate): Fate[] {
-  return Array.from({ length: 1_000 }, () => fate);
-}
-
 Deno.test("commands and questions reach the bank and return as results", async () => {
   const atm = new Atm();
-  assertEquals(await answerTo(atm, "deposit alice 100"), {
-    kind: "balance",
-    account: "alice",
-    balanceCents: 10_000,
-  });
-  assertEquals(await answerTo(atm, "deposit bob 1"), {
-    kind: "balance",
-    account: "bob",
-    balanceCents: 100,
-  });
-  assertEquals(await answerTo(atm, "transfer alice bob 60.50"), {
-    kind: "transferred",
-    from: "alice",
-    to: "bob",
-    fromCents: 3_950,
-    toCents: 6_150,
-  });
-  assertEquals(await answerTo(atm, "withdraw bob 1.50"), {
-    kind: "balance",
-    account: "bob",
-    balanceCents: 6_000,
-  });
-  assertEquals(await answerTo(atm, "balance bob"), {
-    kind: "balance",
-    account: "bob",
-    balanceCents: 6_000,
-  });
-  assertEquals(await answerTo(atm, "accounts"), {
-    kind: "accounts",
-    items: [["alice", 3_950], ["bob", 6_000]],
-    more: false,
-  });
+  assertEquals(await answerTo(atm, "deposit alice 100"), balanceIs("alice", 10_000));
+  assertEquals(await answerTo(atm, "deposit bob 1"), balanceIs("bob", 100));
+  assertEquals(await answerTo(atm, "transfer alice bob 60.50"), transferred(3_950, 6_150));
+  assertEquals(await answerTo(atm, "withdraw bob 1.50"), balanceIs("bob", 6_000));
+  assertEquals(await answerTo(atm, "balance bob"), balanceIs("bob", 6_000));
+  assertEquals(await answerTo(atm, "accounts"), accountsAre(["alice", 3_950], ["bob", 6_000]));
   const history = await atm.type("history bob");
   assert(history !== null && history.ok && history.answer.kind === "history");
   assertEquals(history.answer.entries.length, 3);
@@ -204,10 +89,9 @@ Deno.test("refusals of the bank say why in words", async () => {
     ["transfer alice full 1", "balance_limit", "full has 90000000000000.00"],
   ];
   for (const [line, code, text] of cases) {
-    const outcome = await atm.type(line);
-    assert(outcome !== null && !outcome.ok);
-    assertEquals([outcome.failure.op, outcome.failure.code], [line.split(" ")[0], code]);
-    assertStringIncludes(outcome.failure.message, text);
+    const failure = await failureOf(atm, line);
+    assertEquals([failure.op, failure.code], [line.split(" ")[0], code]);
+    assertStringIncludes(failure.message, text);
   }
 });
 
@@ -224,7 +108,7 @@ for (const fate of [{ before: "not_leader" }, { before: "unavailable" }] as cons
     const atm = new Atm([fate, fate, fate]);
     assertEquals(codeOf(await atm.type("deposit alice 1")), "ok");
     assertEquals(atm.line.commands, ["t0.u1-1", "t0.u1-1", "t0.u1-1", "t0.u1-1"]);
-    assertEquals(atm.line.bank.balance("alice"), 100);
+    assertEquals(atm.bank.balance("alice"), 100);
   });
 }
 
@@ -243,27 +127,22 @@ const SILENT: Fate[] = ["hangs before", "hangs after"];
 for (const fate of UNKNOWN) {
   Deno.test(`a try of unknown outcome (${JSON.stringify(fate)}) is repeated and moves money once`, async () => {
     const atm = new Atm([fate]);
-    assertEquals(await answerTo(atm, "deposit alice 1"), {
-      kind: "balance",
-      account: "alice",
-      balanceCents: 100,
-    });
+    assertEquals(await answerTo(atm, "deposit alice 1"), balanceIs("alice", 100));
     assertEquals(atm.line.commands.length, 2);
-    assertEquals(atm.line.bank.balance("alice"), 100);
+    assertEquals(atm.bank.balance("alice"), 100);
   });
 }
 
 for (const fate of [...UNKNOWN, ...SILENT]) {
   Deno.test(`${JSON.stringify(fate)} at every try is outcome_unknown with an id that repeats safely`, async () => {
     const atm = new Atm(always(fate));
-    const outcome = await atm.type("deposit alice 1");
-    assert(outcome !== null && !outcome.ok);
-    assertEquals(outcome.failure.code, "outcome_unknown");
-    const id = outcome.failure.requestId!;
+    const failure = await failureOf(atm, "deposit alice 1");
+    assertEquals(failure.code, "outcome_unknown");
+    const id = failure.requestId!;
     atm.line.commandFates.length = 0;
     for (let times = 0; times < 3; times += 1) {
       assertEquals(codeOf(await atm.type(`deposit alice 1 --request-id ${id}`)), "ok");
-      assertEquals(atm.line.bank.balance("alice"), 100);
+      assertEquals(atm.bank.balance("alice"), 100);
     }
   });
 
@@ -276,12 +155,11 @@ for (const fate of [...UNKNOWN, ...SILENT]) {
 Deno.test("certain failures until the time is up are unavailable, and nothing moved", async () => {
   for (const code of ["unavailable", "not_leader", "overloaded", "disk_full"] as const) {
     const atm = new Atm(always({ before: code }));
-    const outcome = await atm.type("deposit alice 1");
-    assert(outcome !== null && !outcome.ok);
-    assertEquals(outcome.failure.code, "unavailable");
-    assertEquals(outcome.failure.requestId, undefined);
-    assertStringIncludes(outcome.failure.message, "nothing moved; Cannot do it: told so");
-    assertEquals(atm.line.bank.balance("alice"), null);
+    const failure = await failureOf(atm, "deposit alice 1");
+    assertEquals(failure.code, "unavailable");
+    assertEquals(failure.requestId, undefined);
+    assertStringIncludes(failure.message, "nothing moved; Cannot do it: told so");
+    assertEquals(atm.bank.balance("alice"), null);
   }
 });
 
@@ -294,12 +172,11 @@ Deno.test("a certain failure counts also when the backend took all its time", as
 Deno.test("under an id of the user's own a certain failure is outcome_unknown: an earlier call may have moved it", async () => {
   const atm = new Atm([{ after: "cancelled" }, ...always({ before: "unavailable" })]);
   assertEquals(codeOf(await atm.type("deposit alice 1 --request-id mine")), "outcome_unknown");
-  const again = await atm.type("deposit alice 1 --request-id mine");
-  assert(again !== null && !again.ok);
-  assertEquals([again.failure.code, again.failure.requestId], ["outcome_unknown", "mine"]);
+  const again = await failureOf(atm, "deposit alice 1 --request-id mine");
+  assertEquals([again.code, again.requestId], ["outcome_unknown", "mine"]);
   atm.line.commandFates.length = 0;
   assertEquals(codeOf(await atm.type("deposit alice 1 --request-id mine")), "ok");
-  assertEquals(atm.line.bank.balance("alice"), 100);
+  assertEquals(atm.bank.balance("alice"), 100);
 });
 
 Deno.test("a failure that no repeat mends ends at once", async () => {
@@ -330,32 +207,28 @@ Deno.test("a question is asked again, and is unavailable when no answer ever com
 Deno.test("an id reused for another command is refused, and a forgotten one is outcome_unknown", async () => {
   const atm = new Atm();
   await atm.type("deposit alice 1 --request-id x");
-  const other = await atm.type("deposit alice 2 --request-id x");
-  assert(other !== null && !other.ok);
-  assertEquals(other.failure.code, "invalid_argument");
-  assertStringIncludes(other.failure.message, "its request id was used for another command");
-  for (let done = 0; done <= REQUEST_WINDOW; done += 1) atm.line.bank.deposit("bob", 1);
-  assertEquals(
-    codeOf(await atm.type("deposit alice 1 --request-id t0.old")),
-    "outcome_unknown",
-  );
-  assertEquals(atm.line.bank.balance("alice"), 100);
+  const other = await failureOf(atm, "deposit alice 2 --request-id x");
+  assertEquals(other.code, "invalid_argument");
+  assertStringIncludes(other.message, "its request id was used for another command");
+  atm.passWindow();
+  assertEquals(codeOf(await atm.type("deposit alice 1 --request-id t0.old")), "outcome_unknown");
+  assertEquals(atm.bank.balance("alice"), 100);
 });
 
 Deno.test("at a replica that lags far behind, the bank itself is asked for the count", async () => {
   const atm = new Atm();
   atm.line.lags = true;
-  for (let done = 0; done <= REQUEST_WINDOW; done += 1) atm.line.bank.deposit("bob", 1);
+  atm.passWindow();
   assertEquals(codeOf(await atm.type("deposit alice 1")), "ok");
   assertEquals(atm.line.commands, ["t0.u1-1", `t${REQUEST_WINDOW + 1}.u1-2`]);
-  assertEquals(atm.line.bank.balance("alice"), 100);
+  assertEquals(atm.bank.balance("alice"), 100);
 });
 
 Deno.test("an id refused as forgotten after a try of unknown outcome stays outcome_unknown", async () => {
   const atm = new Atm([{ after: "cancelled" }]);
   atm.line.lags = true;
   const pending = bankLine(atm.client, "deposit alice 1");
-  for (let done = 0; done <= REQUEST_WINDOW; done += 1) atm.line.bank.deposit("bob", 1);
+  atm.passWindow();
   assertEquals(codeOf(await atm.clock.settle(pending)), "outcome_unknown");
 });
 
@@ -370,30 +243,22 @@ Deno.test("a client that has had an answer meets failures exactly as a new one",
     { after: "connection_closed" },
   ];
   const outcomeOf = async (isNew: boolean, some: Fate[]) => {
-    const atm = new Atm(some);
+    const atm = new Atm([...some]);
     if (!isNew) atm.line.requests = 0;
     const code = codeOf(await atm.type("deposit alice 1"));
-    const { commands, bank } = atm.line;
-    return { code, commands, moved: bank.machine.totals().total };
+    return { code, commands: atm.line.commands, moved: atm.bank.machine.totals().total };
   };
   for (const first of fates) {
     for (const second of fates) {
-      const outcome = await outcomeOf(false, [first, second]);
-      assertEquals(
-        outcome,
-        await outcomeOf(true, [first, second]),
-        JSON.stringify([first, second]),
-      );
+      const both = [first, second];
+      assertEquals(await outcomeOf(false, both), await outcomeOf(true, both), JSON.stringify(both));
     }
   }
 });
 
 Deno.test("an id with an old count from the last answer is replaced by a new one", async () => {
   const atm = new Atm();
-  for (let at = 0; at <= REQUEST_WINDOW; at += 1) {
-    const deposit = { op: "deposit", requestId: `r${at}`, account: "bob", cents: 1 } as const;
-    atm.line.bank.applyBytes(bankApp.encodeCommand(deposit));
-  }
+  atm.passWindow();
   atm.line.requests = 0;
   assertEquals(codeOf(await atm.type("deposit alice 1")), "ok");
   assertEquals(atm.line.commands, ["t0.u1-1", `t${REQUEST_WINDOW + 1}.u1-2`]);
@@ -406,14 +271,14 @@ Deno.test("every command gets an id of its own that carries the count of request
   await atm.type("withdraw alice 1");
   assertEquals(atm.line.commands, ["t0.u1-1", "t1.u1-2", "t2.u1-3"]);
   assertEquals(atm.line.stale, 1, "later counts come with the answers");
-  assertEquals(atm.line.bank.balance("alice"), 100);
+  assertEquals(atm.bank.balance("alice"), 100);
 });
 
 Deno.test("accounts are listed over all pages", async () => {
   const atm = new Atm();
   const long = "x".repeat(240);
   for (let at = 0; at < 5_000; at += 1) {
-    atm.line.bank.deposit(`${long}${String(at).padStart(5, "0")}`, 1);
+    atm.bank.deposit(`${long}${String(at).padStart(5, "0")}`, 1);
   }
   const outcome = await atm.type("accounts");
   assert(outcome !== null && outcome.ok && outcome.answer.kind === "accounts");
@@ -421,30 +286,19 @@ Deno.test("accounts are listed over all pages", async () => {
 });
 
 Deno.test("no timer is left behind", async () => {
-  const atm = new Atm([{ before: "not_leader" }, "hangs after"], [
-    { after: "cancelled" },
-    "hangs before",
-  ]);
+  const queryFates: Fate[] = [{ after: "cancelled" }, "hangs before"];
+  const atm = new Atm([{ before: "not_leader" }, "hangs after"], queryFates);
   await atm.type("deposit alice 1");
   await atm.type("balance alice");
   assertEquals(atm.clock.pendingTimers, 0);
 });
 
-async function serve(
-  lines: readonly (string | TrilogError)[],
-  atm = new Atm(),
-): Promise<[boolean, string[]]> {
+async function serve(lines: readonly (string | TrilogError)[]): Promise<[boolean, string[]]> {
+  const { client, clock } = new Atm();
   const printed: string[] = [];
-  const served = serveRepl(bankRepl(atm.client), {
-    lines: (async function* () {
-      for (const line of lines) yield await Promise.resolve(line);
-    })(),
-    print: (text) => {
-      printed.push(text as string);
-    },
-    layout: "json",
-  });
-  return [await atm.clock.settle(served), printed];
+  const print = (text: string | Uint8Array) => void printed.push(text as string);
+  const pipe = { lines: ReadableStream.from(lines), print, layout: "json" } as const;
+  return [await clock.settle(serveRepl(bankRepl(client), pipe)), printed];
 }
 
 Deno.test("a pipe gets one line per command, in order, and whether all succeeded", async () => {
@@ -477,35 +331,23 @@ Deno.test("an empty pipe succeeds, and quit ends the reading", async () => {
 Deno.test("an ATM is added and removed by a command; a removal whose answer was lost is reported as done", async () => {
   const atm = new Atm([{ after: "connection_closed" }]);
   assertEquals(await answerTo(atm, "member remove a3"), { kind: "member", state: "removed" });
-  assertEquals(await answerTo(atm, "member add a4=127.0.0.1:7004"), {
-    kind: "member",
-    state: "invited",
-  });
+  const added = await answerTo(atm, "member add a4=127.0.0.1:7004");
+  assertEquals(added, { kind: "member", state: "invited" });
   assertEquals(codeOf(await atm.type("member remove a3")), "invalid_membership");
   assertEquals(await answerTo(atm, "members"), { kind: "status", status: STATUS });
-  for (
-    const bad of [
-      "member",
-      "member add a4",
-      "member add a/4=h:1",
-      "member add a=h:0",
-      "member remove",
-    ]
-  ) {
+  for (const words of ["", " add a4", " add a/4=h:1", " add a=h:0", " remove"]) {
+    const bad = `member${words}`;
     assertEquals(codeOf(await atm.type(bad)), "unknown_command", bad);
   }
 });
 
 Deno.test("the time for an answer is what the client was given, shorter or longer", async () => {
   for (const timeoutMs of [SHORTEST_TIMEOUT_MS, 12_000]) {
-    const clock = new VirtualClock();
-    const line = new Line(clock, always("hangs before"));
+    const { clock, line } = new Atm(always("hangs before"));
     const client = new AtmClient({ backend: line, clock, unique: () => "u1", timeoutMs });
     const startMs = clock.monotonicMs();
-    assertEquals(
-      codeOf(await clock.settle(bankLine(client, "deposit alice 1"))),
-      "outcome_unknown",
-    );
+    const outcome = await clock.settle(bankLine(client, "deposit alice 1"));
+    assertEquals(codeOf(outcome), "outcome_unknown");
     const tookMs = clock.monotonicMs() - startMs;
     assert(tookMs >= timeoutMs / 4 && tookMs <= timeoutMs, `${tookMs} of ${timeoutMs} ms`);
   }

@@ -5,6 +5,7 @@ import type { CommonAnswer } from "../../../lib/apps/replicated_app/common.ts";
 import { formatOutcome } from "../../../lib/apps/replicated_app/repl.ts";
 import type { Layout } from "../../../lib/tools/cli/repl.ts";
 import { STATUS } from "../../consensus/node/node_status.ts";
+import { accountsAre, balanceIs, transferred } from "./bank.ts";
 
 type Answered = readonly [line: string, answer: Answer | CommonAnswer];
 
@@ -41,22 +42,16 @@ const HISTORY: Answer = {
 Deno.test("JSON results have the contract's shapes, field by field", () => {
   for (const [op, amount] of [["deposit", "1"], ["withdraw", "1"], ["balance", ""]]) {
     assertEquals(
-      json(`${op} alice ${amount}`, { kind: "balance", account: "alice", balanceCents: 10_000 }),
+      json(`${op} alice ${amount}`, balanceIs("alice", 10_000)),
       `{"ok":true,"op":"${op}","account":"alice","balance":"100.00"}`,
     );
   }
   assertEquals(
-    json("transfer alice bob 1", {
-      kind: "transferred",
-      from: "alice",
-      to: "bob",
-      fromCents: 1,
-      toCents: 250,
-    }),
+    json("transfer alice bob 1", transferred(1, 250)),
     '{"ok":true,"op":"transfer","from":"alice","to":"bob","fromBalance":"0.01","toBalance":"2.50"}',
   );
   assertEquals(
-    json("accounts", { kind: "accounts", items: [["a", 1], ["b", 0]], more: false }),
+    json("accounts", accountsAre(["a", 1], ["b", 0])),
     '{"ok":true,"op":"accounts","accounts":[{"account":"a","balance":"0.01"},' +
       '{"account":"b","balance":"0.00"}]}',
   );
@@ -68,17 +63,11 @@ Deno.test("JSON results have the contract's shapes, field by field", () => {
       '"balance":"3.80","other":"bob"}]}',
   );
   const { name, ...rest } = STATUS;
-  assertEquals(JSON.parse(json("status", { kind: "status", status: STATUS })), {
-    ok: true,
-    op: "status",
-    id: name,
-    ...rest,
-  });
+  const status = JSON.parse(json("status", { kind: "status", status: STATUS }));
+  assertEquals(status, { ok: true, op: "status", id: name, ...rest });
   assertEquals(json("quit", { kind: "done" }), '{"ok":true,"op":"quit"}');
-  assertEquals(
-    JSON.parse(json("help", { kind: "help", commands: language.help() })).commands.length,
-    12,
-  );
+  const help = JSON.parse(json("help", { kind: "help", commands: language.help() }));
+  assertEquals(help.commands.length, 12);
 });
 
 Deno.test("JSON failures have code, message and, where the outcome is unknown, the request id", () => {
@@ -95,25 +84,10 @@ Deno.test("JSON failures have code, message and, where the outcome is unknown, t
 });
 
 Deno.test("text results are for people, and say how to repeat what is not known", () => {
-  assertEquals(
-    text("deposit alice 100", { kind: "balance", account: "alice", balanceCents: 10_000 }),
-    "alice 100.00",
-  );
-  assertEquals(
-    text("transfer alice bob 1", {
-      kind: "transferred",
-      from: "alice",
-      to: "bob",
-      fromCents: 1,
-      toCents: 250,
-    }),
-    "alice 0.01, bob 2.50",
-  );
-  assertEquals(text("accounts", { kind: "accounts", items: [], more: false }), "no accounts");
-  assertEquals(
-    text("accounts", { kind: "accounts", items: [["a", 1], ["b", 0]], more: false }),
-    "a 0.01\nb 0.00",
-  );
+  assertEquals(text("deposit alice 100", balanceIs("alice", 10_000)), "alice 100.00");
+  assertEquals(text("transfer alice bob 1", transferred(1, 250)), "alice 0.01, bob 2.50");
+  assertEquals(text("accounts", accountsAre()), "no accounts");
+  assertEquals(text("accounts", accountsAre(["a", 1], ["b", 0])), "a 0.01\nb 0.00");
   assertEquals(
     text("history alice", HISTORY),
     "1970-01-01T00:00:00.000Z deposit 5.00 balance 5.00\n" +
@@ -125,14 +99,9 @@ Deno.test("text results are for people, and say how to repeat what is not known"
       "member a1 127.0.0.1:7001 voter\n" +
       "member a2 127.0.0.1:7002 learner, 4 entries behind, heard 12 ms ago",
   );
-  const failure = {
-    op: "deposit",
-    code: "outcome_unknown",
-    message: "Cannot say",
-    requestId: "t1.x",
-  } as const;
+  const failure = { op: "deposit", code: "outcome_unknown", message: "Cannot say" } as const;
   assertEquals(
-    format({ ok: false, failure }, "lines"),
+    format({ ok: false, failure: { ...failure, requestId: "t1.x" } }, "lines"),
     "error outcome_unknown: Cannot say; repeat it with --request-id t1.x to learn the outcome",
   );
 });
@@ -143,8 +112,8 @@ Deno.test("in a pipe every outcome is one line, whatever it holds", () => {
     ["help", { kind: "help", commands: language.help() }],
     ["quit", { kind: "done" }],
     ["status", { kind: "status", status: STATUS }],
-    ["accounts", { kind: "accounts", items: [["a", 1], ["b", 0]], more: false }],
-    ["accounts", { kind: "accounts", items: [], more: false }],
+    ["accounts", accountsAre(["a", 1], ["b", 0])],
+    ["accounts", accountsAre()],
   ];
   const outcomes = answers.map(answered);
   for (const line of ["x\ny", "x\u2028y", "deposit 'a\nb' 1", "deposit a '1\n2'", "\u001b[2J"]) {

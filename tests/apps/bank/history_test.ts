@@ -16,12 +16,6 @@ function record(number: number): HistoryRecord {
   };
 }
 
-function packed(ring: HistoryRing): Uint8Array {
-  const bytes = new Uint8Array(ring.packedBytes);
-  ring.copyInto(bytes, 0);
-  return bytes;
-}
-
 Deno.test("a ring gives back the newest records, oldest first, at every fill", () => {
   const ring = new HistoryRing();
   const all: HistoryRecord[] = [];
@@ -30,7 +24,7 @@ Deno.test("a ring gives back the newest records, oldest first, at every fill", (
     all.push(record(number));
     if (number > 20 && number % 97 !== 0 && Math.abs(number - 1_000) > 3) continue;
     assertEquals(ring.list(), all.slice(-limits.historyEntries));
-    assertEquals(ring.length, Math.min(all.length, limits.historyEntries));
+    assertEquals(ring.packedBytes / 37, Math.min(all.length, limits.historyEntries));
   }
 });
 
@@ -38,13 +32,13 @@ Deno.test("an unpacked ring has the same records and bytes and goes on alike", (
   for (const fill of [0, 1, 7, 8, 9, 500, 999, 1_000, 1_001, 1_700, 2_000]) {
     const ring = new HistoryRing();
     for (let number = 0; number < fill; number += 1) ring.add(record(number));
-    const copy = HistoryRing.unpack(packed(ring));
+    const copy = HistoryRing.unpack(ring.pack());
     for (let number = fill; number < fill + 3; number += 1) {
       assertEquals(copy.list(), ring.list());
-      assertEquals(packed(copy), packed(ring));
+      assertEquals(copy.pack(), ring.pack());
       for (const each of [ring, copy]) each.add(record(number));
     }
-    assertEquals(packed(copy), packed(ring));
+    assertEquals(copy.pack(), ring.pack());
   }
 });
 

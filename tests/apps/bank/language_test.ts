@@ -16,26 +16,14 @@ function failureOf(line: string) {
 }
 
 Deno.test("every command of the language is read", () => {
-  const requestId = null;
-  assertEquals(requestOf("deposit alice 100"), {
-    op: "deposit",
-    account: "alice",
-    cents: 10_000,
-    requestId,
-  });
-  assertEquals(requestOf("withdraw alice 0.5"), {
-    op: "withdraw",
-    account: "alice",
-    cents: 50,
-    requestId,
-  });
-  assertEquals(requestOf("transfer a b 1.25"), {
-    op: "transfer",
-    from: "a",
-    to: "b",
-    cents: 125,
-    requestId,
-  });
+  const changes = {
+    "deposit alice 100": { op: "deposit", account: "alice", cents: 10_000 },
+    "withdraw alice 0.5": { op: "withdraw", account: "alice", cents: 50 },
+    "transfer a b 1.25": { op: "transfer", from: "a", to: "b", cents: 125 },
+  } as const;
+  for (const [line, request] of Object.entries(changes)) {
+    assertEquals(requestOf(line), { ...request, requestId: null });
+  }
   assertEquals(requestOf("balance alice"), { op: "balance", account: "alice" });
   assertEquals(requestOf("history alice"), { op: "history", account: "alice" });
   for (const op of ["accounts", "members", "status", "explain", "help", "quit"] as const) {
@@ -45,35 +33,27 @@ Deno.test("every command of the language is read", () => {
 
 Deno.test("blanks, tabs, quotes and a carriage return at the end part words and are no words", () => {
   const plain = requestOf("deposit alice 100");
-  for (
-    const line of [
-      "  deposit   alice  100  ",
-      "\tdeposit\talice\t100",
-      "deposit alice 100\r",
-      "deposit alice 100 \r",
-      `deposit "alice" '100'`,
-      `"deposit" alice "100"`,
-    ]
-  ) assertEquals(requestOf(line), plain);
+  const lines = [
+    "  deposit   alice  100  ",
+    "\tdeposit\talice\t100",
+    "deposit alice 100\r",
+    "deposit alice 100 \r",
+    `deposit "alice" '100'`,
+    `"deposit" alice "100"`,
+  ];
+  for (const line of lines) assertEquals(requestOf(line), plain);
   for (const blank of ["", " ", "\t", "\r", "  \r"]) assertEquals(language.line(blank), null);
 });
 
 Deno.test("a request id may be at any place and in either spelling", () => {
-  for (
-    const line of [
-      "deposit alice 1 --request-id abc",
-      "deposit alice 1 --request-id=abc",
-      "deposit --request-id abc alice 1",
-      "deposit alice --request-id 'abc' 1",
-    ]
-  ) {
-    assertEquals(requestOf(line), {
-      op: "deposit",
-      account: "alice",
-      cents: 100,
-      requestId: "abc",
-    });
-  }
+  const request = { op: "deposit", account: "alice", cents: 100, requestId: "abc" } as const;
+  const lines = [
+    "deposit alice 1 --request-id abc",
+    "deposit alice 1 --request-id=abc",
+    "deposit --request-id abc alice 1",
+    "deposit alice --request-id 'abc' 1",
+  ];
+  for (const line of lines) assertEquals(requestOf(line), request);
   assertEquals(language.words(["transfer", "a", "b", "1", "--request-id", "t1.x"]), {
     ok: true,
     request: { op: "transfer", from: "a", to: "b", cents: 100, requestId: "t1.x" },
@@ -81,16 +61,15 @@ Deno.test("a request id may be at any place and in either spelling", () => {
 });
 
 Deno.test("request ids that are missing, malformed, doubled or out of place are refused", () => {
-  for (
-    const line of [
-      "deposit alice 1 --request-id",
-      "deposit alice 1 --request-id=",
-      "deposit alice 1 --request-id 'a b'",
-      "deposit alice 1 --request-id a --request-id b",
-      "balance alice --request-id a",
-      "accounts --request-id a",
-    ]
-  ) {
+  const lines = [
+    "deposit alice 1 --request-id",
+    "deposit alice 1 --request-id=",
+    "deposit alice 1 --request-id 'a b'",
+    "deposit alice 1 --request-id a --request-id b",
+    "balance alice --request-id a",
+    "accounts --request-id a",
+  ];
+  for (const line of lines) {
     const { code, message } = failureOf(line);
     assertEquals(code, "unknown_command");
     assertStringIncludes(message, "--request-id");
@@ -106,32 +85,17 @@ Deno.test("what is no command is refused with what was meant, or with all that i
   assertEquals([op, code], ["depsit", "unknown_command"]);
   assertStringIncludes(message, "there is no such command; did you mean deposit?");
   assertStringIncludes(failureOf("xyzzy").message, "expected deposit, withdraw, balance");
-  for (
-    const line of ["DEPOSIT alice 1", "__proto__", "constructor", "''", "-- deposit a 1", "/x"]
-  ) {
-    assertEquals(failureOf(line).code, "unknown_command");
-  }
+  const lines = ["DEPOSIT alice 1", "__proto__", "constructor", "''", "-- deposit a 1", "/x"];
+  for (const line of lines) assertEquals(failureOf(line).code, "unknown_command");
   assertEquals(failureOf("balance 'alice").message, "Cannot run a command: a quote is not closed");
   assertEquals(failureOf("x".repeat(LINE_CHARACTERS + 1)).code, "unknown_command");
   assertEquals(language.words([]).ok, false);
 });
 
 Deno.test("too few or too many words are refused with how the command is typed", () => {
-  for (
-    const line of [
-      "deposit",
-      "deposit alice",
-      "deposit alice 1 2",
-      "deposit alice 1 000",
-      "deposit al ice 1",
-      "transfer a b",
-      "transfer a 1",
-      "balance",
-      "balance a b",
-      "accounts all",
-      "quit now",
-    ]
-  ) {
+  const tooFew = ["deposit", "deposit alice", "transfer a b", "transfer a 1", "balance"];
+  const deposits = ["deposit alice 1 2", "deposit alice 1 000", "deposit al ice 1"];
+  for (const line of [...tooFew, ...deposits, "balance a b", "accounts all", "quit now"]) {
     const { op, code, message } = failureOf(line);
     assertEquals(code, "unknown_command");
     assertStringIncludes(message, `Cannot run ${op}: it is typed ${op}`);
@@ -162,16 +126,8 @@ const BAD_NAMES = [
 
 for (const name of BAD_NAMES) {
   Deno.test(`the account name ${JSON.stringify(name.slice(0, 20))} is refused, and shows what is invisible`, () => {
-    for (
-      const line of [
-        `deposit ${name} 1`,
-        `withdraw ${name} 1`,
-        `balance ${name}`,
-        `history ${name}`,
-        `transfer ${name} bob 1`,
-        `transfer bob ${name} 1`,
-      ]
-    ) {
+    const ofOne = [`deposit ${name} 1`, `withdraw ${name} 1`, `balance ${name}`, `history ${name}`];
+    for (const line of [...ofOne, `transfer ${name} bob 1`, `transfer bob ${name} 1`]) {
       const { code, message } = failureOf(line);
       assertEquals(code, "invalid_account");
       assert(!/[\p{C}\p{Zl}\p{Zp}\u00a0]/u.test(message), message);

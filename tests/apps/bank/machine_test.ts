@@ -1,11 +1,12 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { throwsWith } from "../../refusals.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { type Answer, bankApp } from "../../../lib/apps/bank/application.ts";
 import { BankMachine } from "../../../lib/apps/bank/machine.ts";
-import { Bank, restored } from "./bank.ts";
+import { accountsAre, balanceIs, Bank, transferred } from "./bank.ts";
 
 const MOST = limits.balanceCents;
 
@@ -13,26 +14,18 @@ function refused(code: string, account: string | null = null, balanceCents: numb
   return { kind: "refused", code, account, balanceCents } as Answer;
 }
 
+function historyOf(bank: Bank, account: string) {
+  const answer = bank.ask({ op: "history", account });
+  assert(answer.kind === "history" && answer.account === account);
+  return answer.entries;
+}
+
 Deno.test("a deposit opens the account, withdrawals and transfers move what is there", () => {
   const bank = new Bank();
-  assertEquals(bank.deposit("alice", 10_000), {
-    kind: "balance",
-    account: "alice",
-    balanceCents: 10_000,
-  });
+  assertEquals(bank.deposit("alice", 10_000), balanceIs("alice", 10_000));
   bank.deposit("bob", 1);
-  assertEquals(bank.withdraw("alice", 2_500), {
-    kind: "balance",
-    account: "alice",
-    balanceCents: 7_500,
-  });
-  assertEquals(bank.transfer("alice", "bob", 7_500), {
-    kind: "transferred",
-    from: "alice",
-    to: "bob",
-    fromCents: 0,
-    toCents: 7_501,
-  });
+  assertEquals(bank.withdraw("alice", 2_500), balanceIs("alice", 7_500));
+  assertEquals(bank.transfer("alice", "bob", 7_500), transferred(0, 7_501));
   assertEquals(bank.machine.totals(), { total: 7_501n, deposited: 10_001n, withdrawn: 2_500n });
 });
 
@@ -50,25 +43,20 @@ Deno.test("a refusal names the account in the way and changes nothing but the re
   assertEquals(bank.deposit("full", 1), refused("balance_limit", "full", MOST));
   assertEquals(bank.transfer("alice", "alice", 1), refused("same_account", "alice"));
   assertEquals(bank.ask({ op: "accounts", after: "" }), before);
-  assertEquals(
-    bank.ask({ op: "balance", account: "nobody" }),
-    refused("no_such_account", "nobody"),
-  );
-  assertEquals(
-    bank.ask({ op: "history", account: "nobody" }),
-    refused("no_such_account", "nobody"),
-  );
+  for (const op of ["balance", "history"] as const) {
+    assertEquals(bank.ask({ op, account: "nobody" }), refused("no_such_account", "nobody"));
+  }
 });
 
 Deno.test("balances reach the limit exactly, and sums beyond 2^53 stay exact", () => {
   const bank = new Bank();
   bank.deposit("a", MOST - 1);
   assertEquals(bank.deposit("a", 2), refused("balance_limit", "a", MOST - 1));
-  assertEquals(bank.deposit("a", 1), { kind: "balance", account: "a", balanceCents: MOST });
+  assertEquals(bank.deposit("a", 1), balanceIs("a", MOST));
   bank.deposit("b", MOST);
   bank.deposit("c", 1);
   assertEquals(bank.machine.totals().total, 2n * BigInt(MOST) + 1n);
-  assertEquals(restored(bank.machine).totals(), bank.machine.totals());
+  assertEquals(bank.restored().machine.totals(), bank.machine.totals());
 });
 
 Deno.test("names and amounts are judged again by the machine, and nothing is remembered of them", () => {
@@ -105,13 +93,9 @@ Deno.test("bytes that are no command are refused, never thrown, and change nothi
   bank.deposit("alice", 100);
   const before = bank.machine.snapshot();
   const prng = new Prng(11);
-  const good = bankApp.encodeCommand({
-    op: "transfer",
-    requestId: "r",
-    from: "a",
-    to: "b",
-    cents: 3,
-  });
+  const noise = () => Uint8Array.from({ length: prng.below(40) }, () => prng.below(256));
+  const good = pack([3, "r", "a", "b", 3]);
+  assertEquals(bankApp.decodeCommand(good)?.op, "transfer");
   const bad = [
     new Uint8Array(0),
     pack(null),
@@ -129,15 +113,10 @@ Deno.test("bytes that are no command are refused, never thrown, and change nothi
     pack([9, "r", "alice", 1]),
     pack({ op: "deposit" }),
     ...Array.from({ length: good.length }, (_, length) => good.subarray(0, length)),
-    ...Array.from(
-      { length: 500 },
-      () => Uint8Array.from({ length: prng.below(40) }, () => prng.below(256)),
-    ),
+    ...Array.from({ length: 500 }, noise),
   ];
   for (const bytes of bad) {
     assertEquals(bankApp.decodeAnswer(bank.applyBytes(bytes)), refused("malformed"));
-  }
-  for (const bytes of bad) {
     assertEquals(bankApp.decodeAnswer(bank.machine.query(bytes)), refused("malformed"));
   }
   assertEquals(bank.machine.snapshot(), before);
@@ -150,56 +129,29 @@ Deno.test("history shows each movement with index, time, balance and the other s
   bank.transfer("alice", "bob", 100);
   bank.withdraw("bob", 20);
   bank.withdraw("bob", 9_999);
-  const bob = bank.ask({ op: "history", account: "bob" });
-  const time = 1_700_000_000_000;
-  assertEquals(bob, {
-    kind: "history",
-    account: "bob",
-    entries: [
-      {
-        index: 2,
-        timeMs: time + 2,
-        movement: "deposit",
-        cents: 50,
-        balanceCents: 50,
-        other: null,
-      },
-      {
-        index: 3,
-        timeMs: time + 3,
-        movement: "transfer_in",
-        cents: 100,
-        balanceCents: 150,
-        other: "alice",
-      },
-      {
-        index: 4,
-        timeMs: time + 4,
-        movement: "withdraw",
-        cents: 20,
-        balanceCents: 130,
-        other: null,
-      },
-    ],
-  });
-  const alice = bank.ask({ op: "history", account: "alice" });
-  assert(alice.kind === "history");
-  assertEquals(alice.entries.map((entry) => [entry.movement, entry.balanceCents, entry.other]), [
-    ["deposit", 300, null],
-    ["transfer_out", 200, "bob"],
+  const rows = (account: string) =>
+    historyOf(bank, account).map(({ index, timeMs, movement, cents, balanceCents, other }) => {
+      return [index, timeMs - 1_700_000_000_000, movement, cents, balanceCents, other];
+    });
+  assertEquals(rows("bob"), [
+    [2, 2, "deposit", 50, 50, null],
+    [3, 3, "transfer_in", 100, 150, "alice"],
+    [4, 4, "withdraw", 20, 130, null],
+  ]);
+  assertEquals(rows("alice"), [
+    [1, 1, "deposit", 300, 300, null],
+    [3, 3, "transfer_out", 100, 200, "bob"],
   ]);
 });
 
 Deno.test("the last 1,000 movements of an account are kept", () => {
   const bank = new Bank();
   for (let done = 0; done < limits.historyEntries + 5; done += 1) bank.deposit("alice", 1);
-  const history = bank.ask({ op: "history", account: "alice" });
-  assert(history.kind === "history");
-  assertEquals(history.entries.length, 1_000);
-  assertEquals(history.entries[0].balanceCents, 6);
-  assertEquals(history.entries.at(-1)!.balanceCents, 1_005);
-  const copy = bankApp.decodeAnswer(restored(bank.machine).query(pack([3, "alice"])));
-  assertEquals(copy, history);
+  const history = historyOf(bank, "alice");
+  assertEquals(history.length, 1_000);
+  assertEquals([history[0].balanceCents, history.at(-1)!.balanceCents], [6, 1_005]);
+  const copy = bankApp.decodeAnswer(bank.restored().machine.query(pack([3, "alice"])));
+  assertEquals(copy, { kind: "history", account: "alice", entries: history });
 });
 
 Deno.test("accounts come in the order of their names, in pages that lose and repeat none", () => {
@@ -217,11 +169,7 @@ Deno.test("accounts come in the order of their names, in pages that lose and rep
   }
   assertEquals(seen, names);
   assertEquals(pages, 2);
-  assertEquals(bank.ask({ op: "accounts", after: "y" }), {
-    kind: "accounts",
-    items: [],
-    more: false,
-  });
+  assertEquals(bank.ask({ op: "accounts", after: "y" }), accountsAre());
 });
 
 /** One random command; small amounts, few accounts, and now and then nonsense or the limit. */
@@ -253,10 +201,9 @@ Deno.test("random commands conserve money, keep every balance in range and agree
     assert(page.kind === "accounts");
     for (const [name, cents] of page.items) {
       assert(Number.isSafeInteger(cents) && cents >= 0 && cents <= MOST);
-      const history = bank.ask({ op: "history", account: name });
-      assert(history.kind === "history");
-      assertEquals(history.entries.reduce((sum, entry) => sum + signed(entry), 0), cents);
-      assertEquals(history.entries.at(-1)!.balanceCents, cents);
+      const history = historyOf(bank, name);
+      assertEquals(history.reduce((sum, entry) => sum + signed(entry), 0), cents);
+      assertEquals(history.at(-1)!.balanceCents, cents);
     }
   }
   assertEquals([...kinds].sort(), [
@@ -283,8 +230,7 @@ Deno.test("at every step a restored copy has the same bytes, and goes on as the 
     const script = prng.fork();
     const answer = randomStep(bank, script);
     const snapshot = bank.machine.snapshot();
-    const copy = new BankMachine();
-    copy.restore(snapshot);
+    const copy = bank.restored().machine;
     assertEquals(copy.snapshot(), snapshot);
     assertEquals(copy.checksum(), bank.machine.checksum());
     assertEquals(bank.machine.snapshot(), snapshot, "taking a snapshot changes nothing");
@@ -308,23 +254,17 @@ Deno.test("restoring replaces everything: nothing of the old state remains", () 
   assertEquals(other.machine.snapshot(), bank.machine.snapshot());
   other.machine.restore(new BankMachine().snapshot());
   assertEquals(other.machine.totals(), { total: 0n, deposited: 0n, withdrawn: 0n });
-  assertEquals(other.ask({ op: "accounts", after: "" }), {
-    kind: "accounts",
-    items: [],
-    more: false,
-  });
+  assertEquals(other.ask({ op: "accounts", after: "" }), accountsAre());
 });
 
 Deno.test("a snapshot of a newer version, a cut one and one that makes money are refused whole", () => {
   const bank = new Bank();
   bank.deposit("alice", 100);
   const before = bank.machine.snapshot();
-  const newer = pack([2, "who knows"]);
-  const error = assertThrows(() => bank.machine.restore(newer), TrilogError);
-  assertEquals(error.code, "unsupported_version");
+  throwsWith("unsupported_version", () => bank.machine.restore(pack([2, "who knows"])));
   assertThrows(() => bank.machine.restore(new Uint8Array(0)), TrilogError);
   assertThrows(() => bank.machine.restore(before.subarray(0, before.length - 1)), TrilogError);
   const forged = pack([1, ["100", "0", [["alice", 101, 0]], new Uint8Array(0), [0, []]]]);
-  assertEquals(assertThrows(() => bank.machine.restore(forged), TrilogError).code, "malformed");
+  throwsWith("malformed", () => bank.machine.restore(forged));
   assertEquals(bank.machine.snapshot(), before);
 });

@@ -1,4 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
+import { Bank, codeOf } from "./bank.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { type Answer, bankApp, type Command } from "../../../lib/apps/bank/application.ts";
 import { BankMachine } from "../../../lib/apps/bank/machine.ts";
@@ -6,14 +7,9 @@ import {
   REQUEST_WINDOW,
   ticketedRequestId,
 } from "../../../lib/apps/replicated_app/request_memory.ts";
-import { Bank, restored } from "./bank.ts";
 
 function deposit(requestId: string, cents = 100, account = "alice"): Command {
   return { op: "deposit", requestId, account, cents };
-}
-
-function codeOf(answer: Answer): string {
-  return answer.kind === "refused" ? answer.code : answer.kind;
 }
 
 Deno.test("a repeated request gets its first answer and moves nothing", () => {
@@ -54,9 +50,7 @@ Deno.test("an id that was used for another command is refused, whatever differs"
 Deno.test("repeats are known after a snapshot and a restore, also the oldest one", () => {
   const bank = new Bank();
   const firsts = Array.from({ length: 20 }, (_, at) => bank.repeat(deposit(`r${at}`, at + 1)));
-  const copy = new Bank();
-  copy.machine.restore(bank.machine.snapshot());
-  copy.index = bank.index;
+  const copy = bank.restored();
   firsts.forEach((first, at) => assertEquals(copy.repeat(deposit(`r${at}`, at + 1)), first));
   assertEquals(copy.machine.snapshot(), bank.machine.snapshot());
 });
@@ -67,9 +61,7 @@ Deno.test("the window forgets in log order, and the same on a machine that was r
   // A repeat does not make its request any younger.
   bank.repeat(deposit("r0", 1));
   assertEquals(bank.balance("alice"), REQUEST_WINDOW);
-  const copy = new Bank();
-  copy.machine.restore(bank.machine.snapshot());
-  copy.index = bank.index;
+  const copy = bank.restored();
   for (const each of [bank, copy]) {
     // These push out r0 and r1; r1 is then new again and pushes out r2.
     for (const id of ["s0", "s1", "r1"]) each.repeat(deposit(id, 1));
@@ -115,7 +107,7 @@ Deno.test("repeats and crashes at random leave the same bank as each command onc
         const again = prng.pick(sent);
         assertEquals(often.repeat(again.command), again.answer);
       }
-      if (prng.chance(0.1)) often.machine.restore(restored(often.machine).snapshot());
+      if (prng.chance(0.1)) often.machine.restore(often.restored().machine.snapshot());
     }
     assertEquals(often.machine.snapshot(), once.machine.snapshot());
   }

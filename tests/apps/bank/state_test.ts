@@ -1,6 +1,7 @@
 /** The state of the bank as a whole: frozen, streamed, limited. */
 
 import { assert, assertEquals } from "@std/assert";
+import { Bank, codeOf } from "./bank.ts";
 import { concatBytes } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack } from "../../../lib/base/msgpack.ts";
@@ -9,11 +10,6 @@ import { type Answer, bankApp, type Command } from "../../../lib/apps/bank/appli
 import { Bank as BankState } from "../../../lib/apps/bank/bank.ts";
 import { BankMachine } from "../../../lib/apps/bank/machine.ts";
 import { streamOf } from "../../../lib/consensus/multiraft/state_stream.ts";
-import { Bank, restored } from "./bank.ts";
-
-function codeOf(answer: Answer): string {
-  return answer.kind === "refused" ? answer.code : "ok";
-}
 
 Deno.test("a frozen bank is the bank of its moment, whatever moves while it is taken", () => {
   const bank = new Bank();
@@ -49,8 +45,7 @@ Deno.test("a bank that has reached its limit refuses what adds to it, and money 
   assertEquals(codeOf(bank.transfer("a0", "a1", 1)), "storage_full");
   const { total, deposited, withdrawn } = bank.machine.totals();
   assertEquals(total, deposited - withdrawn);
-  const copy = new Bank(new BankMachine(limit));
-  copy.machine.restore(bank.machine.snapshot());
+  const copy = bank.restored(new BankMachine(limit));
   const again = { op: "withdraw", requestId: "another", account: "a1", cents: 1 } as const;
   assertEquals(codeOf(copy.repeat(again)), "storage_full");
 });
@@ -87,6 +82,6 @@ Deno.test("snapshots of versions 1 and 2 are still restored, with the requests t
     assertEquals(bank.machine.totals(), { total: 100n, deposited: 150n, withdrawn: 50n });
     assertEquals(bank.repeat(command), answer);
     assertEquals(codeOf(bank.repeat({ ...command, cents: 1 })), "invalid_argument");
-    assertEquals(restored(bank.machine).snapshot(), bank.machine.snapshot());
+    assertEquals(bank.restored().machine.snapshot(), bank.machine.snapshot());
   }
 });

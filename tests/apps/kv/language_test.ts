@@ -31,12 +31,8 @@ Deno.test("every command is read with its words", () => {
   assertEquals(requestOf("list"), { op: "list", prefix: utf8("") });
   assertEquals(requestOf("list a"), { op: "list", prefix: a });
   assertEquals(requestOf("watch"), { op: "watch", prefix: utf8(""), after: null, max: null });
-  assertEquals(requestOf("watch a --after 7 --max=2"), {
-    op: "watch",
-    prefix: a,
-    after: 7,
-    max: 2,
-  });
+  const watch = requestOf("watch a --after 7 --max=2");
+  assertEquals(watch, { op: "watch", prefix: a, after: 7, max: 2 });
   assertEquals(requestOf("member add k4=h:1"), {
     op: "member",
     change: { action: "add", name: "k4", address: "h:1", replaces: null },

@@ -3,7 +3,7 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
-import { codeOf, restored, Store } from "./store.ts";
+import { codeOf, restored, setCommand, Store } from "./store.ts";
 
 const SEEDS = 30;
 const STEPS = 400;
@@ -19,9 +19,8 @@ class Model {
 
   list(prefix: string): [string, string][] {
     return [...this.held].filter(([key]) => key.startsWith(prefix))
-      .map(([key, { value }]): [string, string] => [key, value]).sort(([left], [right]) =>
-        left < right ? -1 : 1
-      );
+      .map(([key, { value }]): [string, string] => [key, value])
+      .sort(([left], [right]) => left < right ? -1 : 1);
   }
 }
 
@@ -86,27 +85,10 @@ Deno.test("a replica that follows the changes of a snapshot's owner holds the sa
       store.run({ op: "expire" });
       act(store, model, random);
     }
-    const copy = restored(store.machine);
+    const copy = restored([store.machine.snapshot()]);
     assertEquals(copy.checksum(), store.machine.checksum());
     assertEquals(copy.snapshot(), store.machine.snapshot());
     // From here on both take the same commands: same answers, same state.
-    const twin = new Twin(copy, store);
-    for (let step = 0; step < 100; step += 1) {
-      store.timeMs += random.below(20);
-      twin.step(random);
-    }
-    assertEquals(copy.snapshot(), store.machine.snapshot());
-    assertEquals(copy.revision, store.machine.revision);
-    assertEquals(copy.nextExpiryMs, store.machine.nextExpiryMs);
-  }
-});
-
-/** Gives every command to two machines. */
-class Twin {
-  constructor(private readonly copy: KvMachine, private readonly store: Store) {}
-
-  step(random: Prng): void {
-    const { store, copy } = this;
     const apply = store.applyBytes.bind(store);
     store.applyBytes = (command) => {
       const answer = apply(command);
@@ -114,16 +96,21 @@ class Twin {
       assertEquals(copy.apply(command, context), answer);
       return answer;
     };
-    const key = random.pick(KEYS);
-    const dice = random.below(4);
-    if (dice < 2) store.set(key, String(random.below(3)), random.pick([null, 1, 30]));
-    else if (dice === 2) store.delete(key);
-    else store.cas(key, String(random.below(3)), "x");
-    store.applyBytes = apply;
     const question = kvApp.encodeQuestion({ op: "changes", prefix: utf8(""), after: 0 });
-    assertEquals(copy.query(question), store.machine.query(question));
+    for (let step = 0; step < 100; step += 1) {
+      store.timeMs += random.below(20);
+      const key = random.pick(KEYS);
+      const dice = random.below(4);
+      if (dice < 2) store.set(key, String(random.below(3)), random.pick([null, 1, 30]));
+      else if (dice === 2) store.delete(key);
+      else store.cas(key, String(random.below(3)), "x");
+      assertEquals(copy.query(question), store.machine.query(question));
+    }
+    assertEquals(copy.snapshot(), store.machine.snapshot());
+    assertEquals(copy.revision, store.machine.revision);
+    assertEquals(copy.nextExpiryMs, store.machine.nextExpiryMs);
   }
-}
+});
 
 Deno.test("equal states have equal snapshots, however they came about", () => {
   const one = new Store();
@@ -132,8 +119,7 @@ Deno.test("equal states have equal snapshots, however they came about", () => {
   const other = new Store();
   other.machine.restore(one.machine.snapshot());
   one.set("c", "3", 50);
-  const requestId = "id-3";
-  other.run({ op: "set", requestId, key: utf8("c"), value: utf8("3"), ttlMs: 50 });
+  other.run(setCommand("id-3", "c", "3", 50));
   assertEquals(other.machine.snapshot(), one.machine.snapshot());
   other.machine.restore(new KvMachine().snapshot());
   assertEquals(other.list(), [], "nothing of the old state remains");

@@ -1,13 +1,13 @@
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
+import { throwsWith } from "../../refusals.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack, unpack } from "../../../lib/base/msgpack.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { Changes } from "../../../lib/apps/kv/changes.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
 import { REQUEST_WINDOW } from "../../../lib/apps/replicated_app/request_memory.ts";
-import { codeOf, START_MS, Store } from "./store.ts";
+import { codeOf, setCommand, START_MS, Store } from "./store.ts";
 
 Deno.test("a value is there after set, another one after the next, none after delete", () => {
   const store = new Store();
@@ -82,8 +82,7 @@ Deno.test("what is too long, empty or malformed is refused and changes nothing",
   for (const ttlMs of [0, limits.timeToLiveMs + 1]) {
     assertEquals(codeOf(store.set("k", "x", ttlMs)), "invalid_argument");
   }
-  const named = { op: "set", requestId: "no/name", key: utf8("k"), value: utf8("v"), ttlMs: null };
-  assertEquals(codeOf(store.run(named as Parameters<Store["run"]>[0])), "malformed");
+  assertEquals(codeOf(store.run(setCommand("no/name", "k", "v"))), "malformed");
   for (const bytes of [utf8("nonsense"), pack([9]), pack([1, "id"]), pack(null)]) {
     assertEquals(store.applyBytes(bytes), store.applyBytes(utf8("\xc1")));
   }
@@ -110,13 +109,7 @@ Deno.test("attack: commands of a million values keep all nodes busy", () => {
 
 Deno.test("a repeated request gets its first answer and changes nothing", () => {
   const store = new Store();
-  const command = kvApp.encodeCommand({
-    op: "set",
-    requestId: "once",
-    key: utf8("a"),
-    value: utf8("x".repeat(1_000)),
-    ttlMs: null,
-  });
+  const command = kvApp.encodeCommand(setCommand("once", "a", "x".repeat(1_000)));
   const first = store.applyBytes(command);
   store.set("a", "2");
   assertEquals(store.applyBytes(command), first);
@@ -127,8 +120,7 @@ Deno.test("a repeated request gets its first answer and changes nothing", () => 
 
 Deno.test("the same id with another long value is no repeat", () => {
   const store = new Store();
-  const setting = (value: string) =>
-    store.run({ op: "set", requestId: "once", key: utf8("a"), value: utf8(value), ttlMs: null });
+  const setting = (value: string) => store.run(setCommand("once", "a", value));
   const long = "x".repeat(5_000);
   assertEquals(codeOf(setting(`${long}1`)), "ok");
   assertEquals(codeOf(setting(`${long}2`)), "invalid_argument");
@@ -248,7 +240,5 @@ Deno.test("large values push older changes out, and pages of changes leave out n
 });
 
 Deno.test("a snapshot of a version that is not known is refused", () => {
-  const machine = new KvMachine();
-  const error = assertThrows(() => machine.restore(pack([99, null])), TrilogError);
-  assertEquals(error.code, "unsupported_version");
+  throwsWith("unsupported_version", () => new KvMachine().restore(pack([99, null])));
 });

@@ -6,7 +6,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
-import { Expirer, LOOK_MS } from "../../../lib/apps/kv/expirer.ts";
+import { LOOK_MS, startExpirer } from "../../../lib/apps/kv/expirer.ts";
 import { watchCodec, Watching } from "../../../lib/apps/kv/watching.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { VirtualClock } from "../../virtual_time.ts";
@@ -19,30 +19,22 @@ class Node {
   leads = true;
   proposals = 0;
   failures = 0;
-  readonly expirer: Expirer;
+  readonly expirer = startExpirer({
+    stampMs: () => this.clock.wallMs(),
+    clock: this.clock,
+    logger: silentLogger,
+    machine: this.store.machine,
+    isLeader: () => this.leads,
+    propose: (command) => this.propose(command),
+  });
 
   constructor() {
-    const { clock, store } = this;
-    this.expirer = new Expirer({
-      stampMs: () => clock.wallMs(),
-      clock,
-      logger: silentLogger,
-      machine: store.machine,
-      isLeader: () => this.leads,
-      propose: (command) => this.propose(command),
-    });
-    store.timeMs = clock.wallMs();
-    this.expirer.start();
-  }
-
-  async pass(forMs: number): Promise<void> {
-    await this.clock.settle(new Promise<void>((resolve) => this.clock.after(forMs, resolve)));
+    this.store.timeMs = this.clock.wallMs();
   }
 
   private propose(command: Uint8Array): Promise<unknown> {
     this.proposals += 1;
-    if (this.failures > 0) {
-      this.failures -= 1;
+    if (this.proposals <= this.failures) {
       return Promise.reject(new TrilogError("unavailable", "Cannot propose: told so"));
     }
     this.store.timeMs = this.clock.wallMs();
@@ -53,11 +45,11 @@ class Node {
 Deno.test("the leader ends a key soon after its time, and proposes nothing before", async () => {
   const node = new Node();
   node.store.set("a", "1", 1_000);
-  await node.pass(999);
+  await node.clock.run(999);
   assertEquals([node.proposals, node.store.get("a")], [0, "1"]);
-  await node.pass(LOOK_MS + 2);
+  await node.clock.run(LOOK_MS + 2);
   assertEquals([node.proposals, node.store.get("a")], [1, null]);
-  await node.pass(10_000);
+  await node.clock.run(10_000);
   assertEquals(node.proposals, 1);
 });
 
@@ -65,15 +57,15 @@ Deno.test("a follower ends no keys; a failed proposal is tried again", async () 
   const node = new Node();
   node.store.set("a", "1", 100);
   node.leads = false;
-  await node.pass(1_000);
+  await node.clock.run(1_000);
   assertEquals([node.proposals, node.store.get("a")], [0, "1"]);
   node.leads = true;
   node.failures = 2;
-  await node.pass(10 * LOOK_MS);
+  await node.clock.run(10 * LOOK_MS);
   assertEquals([node.proposals, node.store.get("a")], [3, null]);
-  node.expirer.stop();
+  node.expirer.cancel();
   node.store.set("b", "1", 1);
-  await node.pass(1_000);
+  await node.clock.run(1_000);
   assertEquals(node.proposals, 3);
 });
 
@@ -106,11 +98,7 @@ class Watched {
   }
 
   /** Revisions of the changes in an answer, and how far the node looked. */
-  async watch(
-    prefix: string,
-    after: number,
-    signal: AbortSignal = WAITING,
-  ): Promise<[number[], number]> {
+  async watch(prefix: string, after: number, signal = WAITING): Promise<[number[], number]> {
     const params = watchCodec.encode({ prefix: utf8(prefix), after, deadlineMs: 1_000 });
     const answer = kvApp.decodeAnswer(await this.watching.serve(params, signal));
     if (answer.kind !== "changes") throw new Error(answer.kind);
@@ -186,10 +174,7 @@ Deno.test("a held call is answered before its caller's position is forgotten", a
   const node = new Watched();
   node.set("mine");
   let done = false;
-  const waiting = node.watch("mine", 1).then((answer) => {
-    done = true;
-    return answer;
-  });
+  const waiting = node.watch("mine", 1).finally(() => done = true);
   let sets = 0;
   for (; !done; sets += 1) {
     node.set("other");
@@ -248,12 +233,8 @@ Deno.test("attack: calls of some clients that wait for changes take all memory o
 
 Deno.test("attack: thousands of calls at once for all changes fill the memory of a node", async () => {
   const clock = new VirtualClock();
-  const change = {
-    revision: 1,
-    kind: "set",
-    key: utf8("k"),
-    value: new Uint8Array(2 ** 20),
-  } as const;
+  const value = new Uint8Array(2 ** 20);
+  const change = { revision: 1, kind: "set", key: utf8("k"), value } as const;
   const answer = kvApp.answers.encode({ kind: "changes", changes: [change], upTo: 1 });
   let asked = 0;
   const query = () => (asked += 1, answer);

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
 import { pack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { type Answer, type Command, kvApp } from "../../../lib/apps/kv/application.ts";
+import { type Answer, kvApp } from "../../../lib/apps/kv/application.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
 import {
   openSessionCommand,
@@ -14,14 +14,7 @@ import {
 } from "../../../lib/consensus/node/sessions.ts";
 import { streamOf } from "../../../lib/consensus/multiraft/state_stream.ts";
 import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
-import { codeOf, START_MS, Store } from "./store.ts";
-
-/** A machine restored from parts. */
-function restoredFrom(parts: Iterable<Uint8Array>): KvMachine {
-  const machine = new KvMachine();
-  machine.restoreParts(parts);
-  return machine;
-}
+import { codeOf, restored, setCommand, START_MS, Store } from "./store.ts";
 
 Deno.test("a frozen state is the state of its moment, whatever is applied while it is taken", () => {
   const store = new Store();
@@ -43,7 +36,7 @@ Deno.test("a frozen state is the state of its moment, whatever is applied while 
   }
   assert(parts.length > 5, "it comes in parts");
   assert(parts.every((part) => part.length < 80_000), "no part is long");
-  assertEquals(restoredFrom(parts).snapshot(), before);
+  assertEquals(restored(parts).snapshot(), before);
 });
 
 Deno.test("a store that has reached its limit refuses what makes it larger, and nothing else", () => {
@@ -78,18 +71,14 @@ Deno.test("a store that has reached its limit refuses what makes it larger, and 
 Deno.test("snapshots of versions 1 and 2 are still restored, with the requests they remember", () => {
   const [a, b] = [utf8("a"), utf8("b")];
   const changes = [["set", b, utf8("2")], ["delete", utf8("c"), null]];
-  const set = (requestId: string, value: string): Command => {
-    return { op: "set", requestId, key: a, value: utf8(value), ttlMs: null };
-  };
+  const set = (requestId: string, value: string) => setCommand(requestId, "a", value);
   const answer: Answer = { kind: "set", revision: 1 };
   // Of a long command its length, its checksum and its first bytes were stored.
   const long = kvApp.encodeCommand(set("id-2", "x".repeat(500)));
   const short = concatBytes([pack([long.length, crc32c(long)]), long.subarray(0, 64)]);
-  const requests = [["id-1", kvApp.encodeCommand(set("id-1", "x"))], ["id-2", short]].map(
-    (request) => {
-      return [...request, pack(kvApp.answers.encode(answer))];
-    },
-  );
+  const packed = pack(kvApp.answers.encode(answer));
+  const whole = kvApp.encodeCommand(set("id-1", "x"));
+  const requests = [["id-1", whole, packed], ["id-2", short, packed]];
   const entries = [[a, utf8("1"), 1, null], [b, utf8("2"), 2, START_MS + 5]];
   const first = pack([1, [3, entries, changes, [2, requests]]]);
   const second = [[3, changes.length, 2], entries, null, changes, null, requests, null];
@@ -102,7 +91,7 @@ Deno.test("snapshots of versions 1 and 2 are still restored, with the requests t
     assertEquals(store.run(set("id-1", "x")), answer);
     assertEquals(store.run(set("id-2", "x".repeat(500))), answer);
     assertEquals(codeOf(store.run(set("id-2", "y".repeat(500)))), "invalid_argument");
-    assertEquals(restoredFrom(store.machine.freeze()).snapshot(), store.machine.snapshot());
+    assertEquals(restored(store.machine.freeze()).snapshot(), store.machine.snapshot());
   }
 });
 
@@ -116,14 +105,7 @@ Deno.test("a restored state replaces the one before, and nothing of that is left
 });
 
 Deno.test("answers in an older snapshot of sessions count as those of a replica that gave them", () => {
-  const set: Command = {
-    op: "set",
-    requestId: "id",
-    key: utf8("a"),
-    value: utf8("1"),
-    ttlMs: null,
-  };
-  const commands = [kvApp.encodeCommand(set)];
+  const commands = [kvApp.encodeCommand(setCommand("id", "a", "1"))];
   const request = { session: 1, sequence: 1, lowestUnacknowledged: 1, commands };
   const context = (index: number) => ({ index, term: 1, timeMs: START_MS });
   const kv = new KvMachine();
@@ -132,8 +114,8 @@ Deno.test("answers in an older snapshot of sessions count as those of a replica 
   const answer = machine.apply(sessionCommand(request), context(2));
   const older = pack(sessionAnswers(answer)[0]);
   const sessions = streamOf(2, [[1, 1, [[1, older]]], null, machine.invitations.snapshot()]);
-  const restored = new SessionMachine(new KvMachine());
-  restored.restore(concatBytes([...sessions, kv.snapshot()]));
-  assertEquals(restored.checksum(), machine.checksum());
-  assertEquals(restored.apply(sessionCommand(request), context(3)), answer);
+  const copy = new SessionMachine(new KvMachine());
+  copy.restore(concatBytes([...sessions, kv.snapshot()]));
+  assertEquals(copy.checksum(), machine.checksum());
+  assertEquals(copy.apply(sessionCommand(request), context(3)), answer);
 });

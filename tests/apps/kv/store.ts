@@ -1,6 +1,6 @@
 /** A key-value machine driven by commands and questions as values, with the log's time in hand. */
 
-import { utf8 } from "../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import {
   type Answer,
   type Command,
@@ -12,16 +12,23 @@ import type { Packable } from "../../../lib/base/msgpack.ts";
 
 export const START_MS = 1_700_000_000_000;
 
+export function setCommand(requestId: string, key: string, value: string, ttlMs?: number | null) {
+  return {
+    op: "set",
+    requestId,
+    key: utf8(key),
+    value: utf8(value),
+    ttlMs: ttlMs ?? null,
+  } as const;
+}
+
 export class Store {
-  readonly machine: KvMachine;
   /** Stamp of the next entry. */
   timeMs = START_MS;
   index = 0;
   private ids = 0;
 
-  constructor(machine = new KvMachine()) {
-    this.machine = machine;
-  }
+  constructor(readonly machine = new KvMachine()) {}
 
   newId(): string {
     this.ids += 1;
@@ -42,21 +49,12 @@ export class Store {
   }
 
   set(key: string, value: string, ttlMs: number | null = null): Answer {
-    const requestId = this.newId();
-    return this.run({ op: "set", requestId, key: utf8(key), value: utf8(value), ttlMs });
+    return this.run(setCommand(this.newId(), key, value, ttlMs));
   }
 
   cas(key: string, old: string | null, value: string): Answer {
-    const from = old === null ? null : utf8(old);
-    const requestId = this.newId();
-    return this.run({
-      op: "cas",
-      requestId,
-      key: utf8(key),
-      old: from,
-      value: utf8(value),
-      ttlMs: null,
-    });
+    const set = setCommand(this.newId(), key, value);
+    return this.run({ ...set, op: "cas", old: old === null ? null : utf8(old) });
   }
 
   delete(key: string): Answer {
@@ -66,7 +64,7 @@ export class Store {
   /** The value as text, or null. */
   get(key: string): string | null {
     const answer = this.ask({ op: "get", key: utf8(key) });
-    return answer.kind === "value" ? new TextDecoder().decode(answer.entry.value) : null;
+    return answer.kind === "value" ? textOf(answer.entry.value) : null;
   }
 
   /** All pages of a list, as texts. */
@@ -76,8 +74,7 @@ export class Store {
     while (true) {
       const page = this.ask({ op: "list", prefix: utf8(prefix), after });
       if (page.kind !== "entries") throw new Error(JSON.stringify(page));
-      const texts = new TextDecoder();
-      for (const { key, value } of page.items) all.push([texts.decode(key), texts.decode(value)]);
+      for (const { key, value } of page.items) all.push([textOf(key), textOf(value)]);
       if (!page.more) return all;
       after = page.items[page.items.length - 1].key;
     }
@@ -88,20 +85,16 @@ export class Store {
     const answer = this.ask({ op: "changes", prefix: utf8(prefix), after });
     if (answer.kind === "refused") return answer.code;
     if (answer.kind !== "changes") throw new Error(JSON.stringify(answer));
-    const texts = new TextDecoder();
     return answer.changes.map(({ revision, kind, key, value }) =>
-      [revision, kind, texts.decode(key), ...(value === null ? [] : [texts.decode(value)])].join(
-        " ",
-      )
+      `${revision} ${kind} ${textOf(key)}${value === null ? "" : ` ${textOf(value)}`}`
     );
   }
 }
 
-/** A second machine that was restored from the first one's snapshot. */
-export function restored(machine: KvMachine): KvMachine {
-  const copy = new KvMachine();
-  copy.restore(machine.snapshot());
-  return copy;
+export function restored(parts: Iterable<Uint8Array>): KvMachine {
+  const machine = new KvMachine();
+  machine.restoreParts(parts);
+  return machine;
 }
 
 export function codeOf(answer: Answer): string {

@@ -10,17 +10,13 @@ import type { Bank } from "../bank.ts";
 import { movement } from "../history.ts";
 import { accountName, refuse } from "../refusals.ts";
 
-/** One movement of an account. */
+/** A `HistoryRecord` with the other account of a transfer by name. */
 const historyEntry = record({
-  /** Index of the log entry that did it: the order over all accounts. */
   index: whole,
-  /** The leader's stamp, milliseconds since 1970. */
   timeMs: figure,
   movement,
   cents: whole,
-  /** Balance of this account afterwards. */
   balanceCents: whole,
-  /** The other account of a transfer, else null. */
   other: nullable(text),
 });
 type HistoryEntry = Readonly<Decoded<typeof historyEntry>>;

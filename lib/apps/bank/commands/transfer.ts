@@ -9,18 +9,16 @@ import { formatCents, parseAmount } from "../amounts.ts";
 import type { Bank } from "../bank.ts";
 import { accountName, faultOf, refuse } from "../refusals.ts";
 
-export const transferred = new Answer(
-  2,
-  { from: text, to: text, fromCents: whole, toCents: whole },
-  {
-    lines: ({ from, to, fromCents, toCents }) => [
-      `${from} ${formatCents(fromCents)}, ${to} ${formatCents(toCents)}`,
-    ],
-    json: ({ from, to, fromCents, toCents }) => {
-      return { from, to, fromBalance: formatCents(fromCents), toBalance: formatCents(toCents) };
-    },
+const balances = { from: text, to: text, fromCents: whole, toCents: whole };
+
+export const transferred = new Answer(2, balances, {
+  lines: ({ from, to, fromCents, toCents }) => [
+    `${from} ${formatCents(fromCents)}, ${to} ${formatCents(toCents)}`,
+  ],
+  json: ({ from, to, fromCents, toCents }) => {
+    return { from, to, fromBalance: formatCents(fromCents), toBalance: formatCents(toCents) };
   },
-);
+});
 
 export const transfer = change({
   number: 3,
