@@ -153,8 +153,9 @@ build=$(git describe --always --dirty 2>/dev/null || echo "unknown build")
 sed -i.old "s|@TRILOG_BUILD@|$build|" "$program"/*.js
 rm "$program"/*.old
 # The page of `trilog lab` is a bundle of its own, for browsers.
-"$deno" run --quiet --no-check --allow-all lib/tools/lab/deno_embed.ts "$(grep -lF @LAB_PAGE@ "$program"/*.js)"
-"$deno" run --quiet --no-check --allow-all lib/tools/grade/deno_embed.ts "$(grep -lF @COURSE@ "$program"/*.js)"
+for part in @LAB_PAGE@ @COURSE@; do
+  "$deno" run --quiet --no-check --allow-all lib/tools/grade/deno_embed.ts $part "$(grep -lF $part "$program"/*.js)"
+done
 if [ -n "$modules" ]; then
   import_late
   exit

@@ -2,14 +2,15 @@
 
 import { displayText } from "../../lib/base/bytes.ts";
 import type { ApplyMessage, Peer } from "../../lib/consensus/embedded/mod.ts";
-import {
-  readableText,
-  type RecordedCall,
-  type RecordedCommand,
-  type RecordedState,
-  type Recording,
-} from "../../lib/tools/lab/engine/recording.ts";
-import type { RecordedEvent, RecordedLine } from "../../lib/tools/failure/recording.ts";
+import { readableText } from "../../lib/tools/lab/engine/recording.ts";
+import type {
+  RecordedCall,
+  RecordedCommand,
+  RecordedEvent,
+  RecordedLine,
+  RecordedState,
+  Recording,
+} from "../../lib/tools/failure/recording.ts";
 
 /** The newest of each are kept: a failure has its reasons shortly before it. */
 const MOST = 6_000;

@@ -7,7 +7,7 @@ import { assert } from "@std/assert";
 import type { Clock } from "../../lib/base/clock.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { systemClock } from "../../lib/base/system_clock.ts";
-import type { Recording } from "../../lib/tools/lab/engine/recording.ts";
+import type { Recording } from "../../lib/tools/failure/recording.ts";
 import { Scheduler } from "../../lib/tools/sim/scheduler.ts";
 import { type Implementation, ours } from "./implementation.ts";
 import { Recorder } from "./recorder.ts";

@@ -13,7 +13,6 @@ import { attempt } from "../cli/system_errors.ts";
 import { failureOf } from "../failure/failure.ts";
 import { pageParts } from "../lab/deno_page.ts";
 import { pageHtml, type PageParts } from "../lab/page_html.ts";
-import { SHARED_FILES } from "../web/files.ts";
 import { type Course, course } from "./deno_course.ts";
 import { gradesPage } from "./page.ts";
 import { playScenarios } from "./player_process.ts";
@@ -37,29 +36,31 @@ import {
 import type { Invocation, Words } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
 
+/** The flags of `trilog grade`. */
 export interface GradeOptions {
-  readonly folder: string;
-  /** Empty: those for which a submission has a file. */
-  readonly assignments: readonly string[];
+  /** Undefined: those for which a submission has a file. */
+  readonly assignment: readonly string[] | undefined;
   readonly seeds: number;
-  /** For one run of a scenario, and for all runs of a submission. */
-  readonly limitMs: number;
-  readonly totalMs: number;
+  /** Milliseconds for one run of a scenario, and for all runs of a submission. */
+  readonly limit: number;
+  readonly total: number;
   /** Folder for the results. */
   readonly out: string;
   /** The results have numbers in place of names; `names.csv` beside them says whose they are. */
   readonly pseudonyms: boolean;
+  readonly handOut?: boolean;
 }
 
-const KEY_VALUE = "key-value";
+const fileOf = (assignment: string) => assignment === "key-value" ? KV_FILE : RAFT_FILE;
 
 export async function grade(
+  folder: string,
   options: GradeOptions,
   report: (graded: Graded) => Promise<void>,
 ): Promise<Graded[]> {
-  const submissions = submissionsIn(options.folder);
+  const submissions = submissionsIn(folder);
   const known = await course();
-  const wanted = wantedOf(options.assignments, submissions, known);
+  const wanted = wantedOf(options.assignment ?? [], submissions, known);
   const parts = await pageParts();
   for (const name of ["gradescope", "runs"]) makeFolder(join(options.out, name));
   const names = options.pseudonyms ? pseudonymsFor(submissions.length) : [];
@@ -73,7 +74,7 @@ export async function grade(
   }
   const sorted = graded.toSorted((left, right) => left.name < right.name ? -1 : 1);
   write(options.out, "grades.csv", csvOf(sorted));
-  write(options.out, "index.html", gradesPage(sorted, SHARED_FILES["/web/style.css"]));
+  write(options.out, "index.html", gradesPage(sorted));
   if (options.pseudonyms) {
     const rows = submissions.map(({ name }, at) => [names[at], name]);
     write(options.out, "names.csv", csvText([["pseudonym", "submission"], ...rows]));
@@ -112,9 +113,7 @@ function wantedOf(
     submissions.some(({ path }) =>
       path.endsWith(".ts") ? file === RAFT_FILE : isFile(join(path, file))
     );
-  const given = Object.keys(assignments).filter((name) =>
-    has(name === KEY_VALUE ? KV_FILE : RAFT_FILE)
-  );
+  const given = Object.keys(assignments).filter((name) => has(fileOf(name)));
   return new Map((names.length > 0 ? names : given).map((name) => [name, assignments[name]]));
 }
 
@@ -131,7 +130,7 @@ async function gradeOne(
   wanted: ReadonlyMap<string, readonly string[]>,
   { player }: Course,
   parts: PageParts,
-  { seeds, limitMs, totalMs, out }: GradeOptions,
+  { seeds, limit: limitMs, total: totalMs, out }: GradeOptions,
 ): Promise<Graded> {
   const directory = Deno.makeTempDirSync({ prefix: "trilog-grade-" });
   try {
@@ -142,7 +141,7 @@ async function gradeOne(
     const limits = { directory, limitMs, totalMs, untilMs: systemClock.monotonicMs() + totalMs };
     const marks: Mark[] = [];
     for (const [assignment, names] of wanted) {
-      const needed = assignment === KEY_VALUE ? KV_FILE : RAFT_FILE;
+      const needed = fileOf(assignment);
       // A service that does not load yet costs its Raft no marks.
       const files = { raft: file(RAFT_FILE), keyValue: needed === KV_FILE ? file(KV_FILE) : null };
       const scenarios = names.map((name) => ({ name, seeds }));
@@ -187,28 +186,16 @@ export async function handOut(folder: string): Promise<string[]> {
   return Object.keys(files);
 }
 
-interface GradeFolderFlags {
-  readonly assignment: readonly string[] | undefined;
-  readonly seeds: number;
-  readonly limit: number;
-  readonly total: number;
-  readonly out: string;
-  readonly pseudonyms: boolean;
-  readonly handOut: boolean;
-}
-
 /** Grades a folder, or hands the course out into it, and prints the result. */
 export async function gradeFolder(
-  { flags, args: { folder }, json, terminal }: Invocation<GradeFolderFlags, Words<"folder">>,
+  { flags, args: { folder }, json, terminal }: Invocation<GradeOptions, Words<"folder">>,
 ): Promise<number> {
   if (flags.handOut) {
     const names = await handOut(folder);
     await terminal.print(`${folder} has ${names.join(", ")}`);
     return exitStatus.done;
   }
-  const { assignment: assignments = [], seeds, limit: limitMs, out, pseudonyms = false } = flags;
-  const options = { folder, assignments, seeds, limitMs, totalMs: flags.total, out, pseudonyms };
-  const graded = await grade(options, async (one) => {
+  const graded = await grade(folder, flags, async (one) => {
     const first = one.marks.find(({ passed }) => !passed);
     const why = first === undefined
       ? ""
@@ -216,6 +203,7 @@ export async function gradeFolder(
     const line = `${one.name}: ${passedOf(one)} of ${one.marks.length} scenarios passed${why}`;
     await terminal.print(json ? JSON.stringify(one) : line);
   });
+  const { out } = flags;
   if (!json) await terminal.print(`the grades are in ${out}: open ${out}/index.html`);
   const isWhole = graded.every((one) => passedOf(one) === one.marks.length);
   return isWhole ? exitStatus.done : exitStatus.failed;

@@ -1,11 +1,11 @@
 /** One page of submissions by scenarios; a red cell leads to the run that failed. */
 
+import { SHARED_FILES } from "../web/files.ts";
 import { counted } from "../cli/units.ts";
 import { escaped } from "../failure/view.ts";
 import { type Graded, type Mark, passedOf } from "./results.ts";
 
-/** `style`: the sheet that all pages share. */
-export function gradesPage(graded: readonly Graded[], style: string): string {
+export function gradesPage(graded: readonly Graded[]): string {
   const marks = graded[0]?.marks ?? [];
   const assignments = [...new Set(marks.map(({ assignment }) => assignment))];
   const groups = assignments.map((name) => {
@@ -21,7 +21,7 @@ export function gradesPage(graded: readonly Graded[], style: string): string {
 <meta http-equiv="Content-Security-Policy" content="${policy}">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>Grades</title><link rel="icon" href="data:,">
-<style>${style}${STYLE}</style></head><body><main>
+<style>${SHARED_FILES["/web/style.css"]}${STYLE}</style></head><body><main>
 <h1>${counted(graded.length, "submission")}, ${counted(marks.length, "scenario")}</h1>
 <p class="small soft">An underlined cross opens the run that failed.</p>
 <div class="scroll" tabindex="0"><table class="grades">

@@ -63,7 +63,7 @@ async function runPlayer(options: PlayerOptions, files: Files, scenarios: Wanted
   const { directory, limitMs, untilMs } = options;
   const token = randomIdentity();
   const submission = join(directory, "submission");
-  const process = startDeno(Deno.build.standalone ? "deno" : Deno.execPath(), {
+  const process = startDeno({
     args: [
       ...["run", "--quiet", "--no-prompt", "--no-config", "--no-lock", "--no-remote", "--no-npm"],
       ...["--no-check", `--v8-flags=--max-old-space-size=${MOST_MEBIBYTES}`],
@@ -107,9 +107,9 @@ async function runPlayer(options: PlayerOptions, files: Files, scenarios: Wanted
   return { heard, begun, reason: late ?? ended };
 }
 
-function startDeno(program: string, options: Deno.CommandOptions): Deno.ChildProcess {
+function startDeno(options: Deno.CommandOptions): Deno.ChildProcess {
   try {
-    return new Deno.Command(program, options).spawn();
+    return new Deno.Command(Deno.build.standalone ? "deno" : Deno.execPath(), options).spawn();
   } catch (thrown) {
     if (!(thrown instanceof Deno.errors.NotFound)) throw thrown;
     const state = "this build of trilog needs the program deno for it, which is not on the path";
@@ -130,10 +130,8 @@ function lastWords(errors: string): string {
   const lines = errors.split("\n").map((line) => line.replace(/^error: /, "").trim());
   const line = lines.find((one) => /error|out of memory/i.test(one)) ?? lines[0];
   // The folder that it was copied to means nothing to its author.
-  const said = line.replace(/^Uncaught (\(in promise\) )?/, "").replace(
-    /[^\s"]*\/submission\//g,
-    "",
-  )
+  const said = line.replace(/^Uncaught (\(in promise\) )?/, "")
+    .replace(/[^\s"]*\/submission\//g, "")
     .replace(/, run again with the --allow-\w+ flag/, ", which a submission does not have");
   const place = /\/submission\/([^\s():]+:\d+)/.exec(errors)?.[1];
   const isNamed = place === undefined || said.includes(place);

@@ -1,6 +1,6 @@
 /** What came of the submissions of a course, and the forms in which it is handed on. */
 
-import type { Recording } from "../lab/engine/recording.ts";
+import type { Recording } from "../failure/recording.ts";
 
 /** What a player is asked to do; paths are null where there is no such file. */
 export interface PlayRequest {

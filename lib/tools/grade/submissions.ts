@@ -24,9 +24,8 @@ const MOST_BYTES = 16 * 1024 * 1024;
 /** Sorted by name. Throws `invalid_argument` where there is none. */
 export function submissionsIn(folder: string): Submission[] {
   const entries = entriesOf(folder);
-  if (entries.some(({ name }) => name === RAFT_FILE || name === KV_FILE)) {
-    return [{ name: basename(Deno.realPathSync(folder)), path: folder }];
-  }
+  const isLoaded = ({ name }: Deno.DirEntry) => name === RAFT_FILE || name === KV_FILE;
+  if (entries.some(isLoaded)) return [{ name: basename(Deno.realPathSync(folder)), path: folder }];
   const found = entries.flatMap((entry): Submission[] => {
     const path = join(folder, entry.name);
     if (entry.isFile && entry.name.endsWith(".ts") && !entry.name.endsWith(".d.ts")) {
@@ -34,9 +33,7 @@ export function submissionsIn(folder: string): Submission[] {
       const isTaken = entries.some((other) => other.name === name);
       return [{ name: isTaken ? entry.name : name, path }];
     }
-    const isOne = entry.isDirectory &&
-      entriesOf(path).some(({ name }) => name === RAFT_FILE || name === KV_FILE);
-    return isOne ? [{ name: entry.name, path }] : [];
+    return entry.isDirectory && entriesOf(path).some(isLoaded) ? [{ name: entry.name, path }] : [];
   });
   if (found.length > 0) return found;
   const state = `it has no ${RAFT_FILE} or ${KV_FILE}, no folder with one, and no other .ts file`;

@@ -22,11 +22,8 @@ export async function pageParts(): Promise<PageParts> {
 export async function bundlePage(): Promise<PageParts> {
   const inPage = { "node:zlib": new URL("page/zlib.ts", import.meta.url).href };
   const main = new URL("page/main.ts", import.meta.url);
-  const script = await bundle("bundle the lab's page", main, inPage, [
-    "--minify",
-    "--platform",
-    "browser",
-  ]);
+  const flags = ["--minify", "--platform", "browser"];
+  const script = await bundle("bundle the lab's page", main, inPage, flags);
   const here = (name: string) => Deno.readTextFile(new URL(name, import.meta.url));
   const style = SHARED_FILES["/web/style.css"] + FAILURE_STYLE + await here("page/style.css");
   return { script, style, licences: await here("page/LICENCES") };
@@ -42,13 +39,12 @@ export async function bundle(
   replaced: Readonly<Record<string, string>>,
   flags: readonly string[],
 ): Promise<string> {
-  const config = JSON.parse(
-    await Deno.readTextFile(new URL("../../../deno.json", import.meta.url)),
-  );
+  const config = await Deno.readTextFile(new URL("../../../deno.json", import.meta.url));
+  const imports = { ...JSON.parse(config).imports, ...replaced };
   const directory = await Deno.makeTempDir({ prefix: "trilog-bundle-" });
   try {
     const [map, output] = [`${directory}/imports.json`, `${directory}/bundle.js`];
-    await Deno.writeTextFile(map, JSON.stringify({ imports: { ...config.imports, ...replaced } }));
+    await Deno.writeTextFile(map, JSON.stringify({ imports }));
     const files = ["--import-map", map, "--output", output, fileURLToPath(main)];
     const { success, stderr } = await new Deno.Command(Deno.execPath(), {
       args: ["bundle", "--quiet", "--no-lock", ...flags, ...files],

@@ -15,11 +15,6 @@ import { type AnyFaultKind, type SimOverrides, type SimResult, simulate } from "
 import { pageParts } from "./deno_page.ts";
 import { pageHtml } from "./page_html.ts";
 
-/** All kinds of faults, in the order of their names. */
-const KINDS: readonly AnyFaultKind[] = [
-  ...new Set<AnyFaultKind>([...FAULT_KINDS, ...DEPLOYMENT_FAULT_KINDS]),
-].sort();
-
 /** Exit statuses of the outcomes (COMMANDS: 10 an invariant broke, 11 no progress, 12 a crash). */
 const statusOf: Readonly<Record<SimResult["outcome"], number>> = {
   ok: exitStatus.done,
@@ -49,7 +44,7 @@ export async function runSeeds(context: SimContext): Promise<number> {
   let [steps, virtualMs] = [0, 0];
   for (let at = seed; at < seed + runs; at += 1) {
     if (!context.json) await context.terminal.print(`seed ${at}`);
-    const result = await traced(at, overrides, { trace, tla });
+    const result = await traced(at, overrides, context.flags);
     await print(context, result);
     steps += result.steps;
     virtualMs += result.virtualMs;
@@ -58,7 +53,7 @@ export async function runSeeds(context: SimContext): Promise<number> {
       await context.terminal.print(`seed ${at}`);
     }
     const isLast = result.outcome !== "ok" || at === seed + runs - 1;
-    if (html !== undefined && isLast) await writePage(context, html, result);
+    if (html !== undefined && isLast) await writePage(context.flags, html, result);
     if (result.outcome !== "ok" || (isLast && runs > 1)) {
       const passed = at - seed + (result.outcome === "ok" ? 1 : 0);
       const total = `${groupedNumber(passed)} of ${counted(runs, "seed")} passed`;
@@ -86,16 +81,14 @@ const MEMBERS_STAY: readonly AnyFaultKind[] = [
 
 /** The run as a page: at its failure, or at its beginning. */
 async function writePage(
-  { flags: { system, faults } }: SimContext,
+  { system, faults }: SimFlags,
   path: string,
-  { seed, outcome, virtualMs }: SimResult,
+  run: SimResult,
 ): Promise<void> {
   if (isDeployment(system)) return;
-  const run = linkText({
-    plan: planOf(system, seed, faults),
-    atMs: outcome === "ok" ? 0 : virtualMs + 1,
-  });
-  await Deno.writeTextFile(path, await pageHtml({ ...await pageParts(), run }));
+  const atMs = run.outcome === "ok" ? 0 : run.virtualMs + 1;
+  const link = linkText({ plan: planOf(system, run.seed, faults), atMs });
+  await Deno.writeTextFile(path, await pageHtml({ ...await pageParts(), run: link }));
 }
 
 function planOf(system: LabSystem, seed: number, faults: readonly string[] | undefined): RunPlan {
@@ -118,10 +111,8 @@ function overridesOf({ flags }: SimContext): SimOverrides {
     throw new TrilogError("usage", `Cannot write --html of system ${system}: ${state}`);
   }
   if (tla !== undefined && isDeployment(system)) {
-    throw new TrilogError(
-      "usage",
-      `Cannot write --tla of system ${system}: its groups change members`,
-    );
+    const state = "its groups change members";
+    throw new TrilogError("usage", `Cannot write --tla of system ${system}: ${state}`);
   }
   if (faults === undefined && tla === undefined) return { options: { system } };
   const kinds = faults === undefined ? MEMBERS_STAY : faults.map(kindOf);
@@ -133,17 +124,14 @@ function overridesOf({ flags }: SimContext): SimOverrides {
 }
 
 function kindOf(name: string): AnyFaultKind {
-  const kind = KINDS.find((kind) => kind === name);
+  const kind = [...FAULT_KINDS, ...DEPLOYMENT_FAULT_KINDS].find((kind) => kind === name);
   if (kind !== undefined) return kind;
   throw new TrilogError("usage", `Cannot simulate fault ${name}: no such kind of fault`);
 }
 
 /** Runs a seed and writes the traces that are asked for. */
-async function traced(
-  seed: number,
-  overrides: SimOverrides,
-  { trace, tla }: { readonly trace: string | undefined; readonly tla: string | undefined },
-): Promise<SimResult> {
+async function traced(seed: number, overrides: SimOverrides, flags: SimFlags): Promise<SimResult> {
+  const { trace, tla } = flags;
   const events: string[] = [];
   const steps: string[] = [];
   const onEvent = (atMs: number, label: string) => events.push(`${atMs.toFixed(3)} ${label}\n`);

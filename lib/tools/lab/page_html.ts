@@ -1,7 +1,7 @@
 /** Puts the page together: one file of HTML that loads nothing. */
 
 import { escaped } from "../failure/view.ts";
-import type { Recording } from "./engine/recording.ts";
+import type { Recording } from "../failure/recording.ts";
 
 export interface PageParts {
   /** A module without imports. */

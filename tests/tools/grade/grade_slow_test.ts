@@ -9,13 +9,12 @@ import {
 } from "@std/assert";
 import { basename, join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { grade, handOut } from "../../../lib/tools/grade/grading.ts";
+import { grade, type GradeOptions, handOut } from "../../../lib/tools/grade/grading.ts";
 import { submissionsIn } from "../../../lib/tools/grade/submissions.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
 import { solution, VOTES_TWICE } from "./solution.ts";
 
 const ROOT = join(import.meta.dirname!, "../../..");
-const LIMITS = { limitMs: 300_000, totalMs: 900_000 };
 const SERVER = `
   start() { return { index: 0, term: 0, isLeader: false }; }
   getState() { return { term: 0, isLeader: false }; }
@@ -52,6 +51,12 @@ const SUBMISSIONS: Record<string, readonly [program: string, message: RegExp]> =
   ],
 };
 
+/** One seed of the first assignment, with limits that no run reaches. */
+function gradeIn(folder: string, out: string, more: Partial<GradeOptions> = {}) {
+  const usual = { assignment: ["election"], seeds: 1, limit: 300_000, total: 900_000 };
+  return grade(folder, { ...usual, out, pseudonyms: false, ...more }, async () => {});
+}
+
 Deno.test("a Raft that works passes; what ends, hangs, claims or borrows does not", async () => {
   const folder = temporaryDirectory();
   const given = join(folder, "given");
@@ -59,29 +64,14 @@ Deno.test("a Raft that works passes; what ends, hangs, claims or borrows does no
     await Deno.mkdir(join(given, name), { recursive: true });
     await Deno.writeTextFile(join(given, name, "raft.ts"), program);
   }
-  const bundle = await new Deno.Command(Deno.execPath(), {
-    args: [
-      ...["bundle", "--quiet", "--output", join(given, "works.ts")],
-      join(ROOT, "lib/consensus/embedded/mod.ts"),
-    ],
-  }).output();
-  assert(bundle.success);
+  const module = join(ROOT, "lib/consensus/embedded/mod.ts");
+  const args = ["bundle", "--quiet", "--output", join(given, "works.ts"), module];
+  assert((await new Deno.Command(Deno.execPath(), { args }).output()).success);
   const out = join(folder, "grades");
-  const options = {
-    folder: given,
-    assignments: ["election"],
-    seeds: 1,
-    ...LIMITS,
-    out,
-  };
-  const graded = await grade({ ...options, pseudonyms: false }, async () => {});
+  const graded = await gradeIn(given, out);
   assertEquals(graded.map(({ name }) => name), [...Object.keys(SUBMISSIONS), "works"]);
   for (const { name, marks: [first, ...others] } of graded) {
-    assertEquals(
-      new Set([first, ...others].map(({ passed }) => passed)),
-      new Set([name === "works"]),
-      name,
-    );
+    for (const { passed } of [first, ...others]) assertEquals(passed, name === "works", name);
     if (name !== "works") assertMatch(first.message!, SUBMISSIONS[name][1], name);
   }
   const late = graded.find(({ name }) => name === "late")!.marks[0];
@@ -96,8 +86,7 @@ Deno.test("a second vote is shown at its line, with what was printed; an unfinis
   await Deno.writeTextFile(join(folder, "raft.ts"), program);
   await Deno.writeTextFile(join(folder, "kv.ts"), "export class KvServer {");
   const out = join(folder, "grades");
-  const options = { folder, assignments: ["election"], seeds: 1, ...LIMITS, out };
-  const [{ name, marks }] = await grade({ ...options, pseudonyms: true }, async () => {});
+  const [{ name, marks }] = await gradeIn(folder, out, { pseudonyms: true });
   const { message, where, page } = marks.at(-1)!;
   assertMatch(message!, /^n\d voted for .* in term \d+, figure 2$/);
   const line = Number(where!.replace("raft.ts:", ""));
@@ -111,9 +100,7 @@ Deno.test("a submission has a time for all of its runs, and one that is too larg
   const folder = temporaryDirectory();
   await Deno.writeTextFile(join(folder, "endless.ts"), "export function make() { for (;;); }");
   await Deno.writeTextFile(join(folder, "large.ts"), " ".repeat(17 * 2 ** 20));
-  const options = { folder, assignments: ["election"], seeds: 1, out: join(folder, "grades") };
-  const limits = { ...LIMITS, totalMs: 1_000 };
-  const graded = await grade({ ...options, ...limits, pseudonyms: false }, async () => {});
+  const graded = await gradeIn(folder, join(folder, "grades"), { total: 1_000 });
   assertEquals(graded.map(({ marks }) => [...new Set(marks.map(({ message }) => message))]), [
     ["the 1s for this submission were over (--total)"],
     ["it has more than 1000 modules, or 16 MiB of them"],
@@ -123,11 +110,8 @@ Deno.test("a submission has a time for all of its runs, and one that is too larg
 Deno.test("an endless loop is ended, and graded", async () => {
   const folder = temporaryDirectory();
   await Deno.writeTextFile(join(folder, "raft.ts"), "export function make() { for (;;); }");
-  const options = { folder, assignments: ["leases"], seeds: 1, out: join(folder, "grades") };
-  const [{ marks }] = await grade(
-    { ...options, limitMs: 3_000, totalMs: 600_000, pseudonyms: false },
-    async () => {},
-  );
+  const options = { assignment: ["leases"], limit: 3_000 };
+  const [{ marks }] = await gradeIn(folder, join(folder, "grades"), options);
   for (const { passed, message } of marks) {
     assertEquals([passed, message], [false, "no answer within 3 s: does a loop never end?"]);
   }

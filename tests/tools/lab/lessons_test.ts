@@ -1,24 +1,21 @@
 /** Each lesson comes to its end in the real core, and shows what its mistake breaks. */
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { type Lesson, rightAnswer } from "../../../lib/tools/lab/engine/director.ts";
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { rightAnswer } from "../../../lib/tools/lab/engine/director.ts";
 import { LESSONS } from "../../../lib/tools/lab/engine/lessons.ts";
-import { DEFAULT_PLAN } from "../../../lib/tools/lab/engine/run_plan.ts";
+import { usualPlan } from "../../../lib/tools/lab/engine/link.ts";
+import type { RunPlan } from "../../../lib/tools/lab/engine/run_plan.ts";
 import { Session } from "../../../lib/tools/lab/engine/session.ts";
-import { Viewer } from "../../../lib/tools/lab/engine/view.ts";
+import { nodeViews } from "../../../lib/tools/lab/engine/view.ts";
 
 /** Virtual time that a lesson may take. */
 const LONGEST_MS = 60_000;
 
-async function play(
-  name: string,
-  { plan, chapters }: Lesson,
-  seed: number,
-  mistake: string | null,
-): Promise<Session> {
-  const session = new Session({ ...DEFAULT_PLAN, ...plan, seed, lesson: name, mistake });
-  const isOver = () => session.chapter === chapters.length - 1;
-  while (!await session.advance(LONGEST_MS, isOver));
+/** The run of a lesson as it stands when a chapter begins; by default the last one. */
+async function play(name: string, more: Partial<RunPlan> = {}, chapter?: number): Promise<Session> {
+  const session = new Session({ ...usualPlan(name), ...more });
+  const isThere = () => session.chapter === (chapter ?? LESSONS[name].chapters.length - 1);
+  while (!await session.advance(LONGEST_MS, isThere));
   return session;
 }
 
@@ -30,30 +27,26 @@ for (const [name, lesson] of Object.entries(LESSONS)) {
   // Titles, for `--filter election` picks two scenarios of the course and nothing else.
   Deno.test(`the lesson "${lesson.title}" comes to its end, with several seeds`, async () => {
     for (const seed of [lesson.plan.seed ?? 1, 2, 3]) {
-      const session = await play(name, lesson, seed, null);
+      const session = await play(name, { seed });
       assertEquals(session.chapter, lesson.chapters.length - 1, `seed ${seed}\n${feedOf(session)}`);
       assertEquals(session.ending, null, feedOf(session));
-      for (const { text } of lesson.chapters) assert(!text(session.scene!).includes("undefined"));
+      const texts = lesson.chapters.map((chapter) => session.scene!.textOf(chapter));
+      assertEquals(texts.filter((text) => /undefined|[{}]/.test(text)), []);
     }
   });
 }
 
-/** The run of a lesson as it stands when a chapter begins. */
-async function at(name: string, chapter: number): Promise<Session> {
-  const session = new Session({ ...DEFAULT_PLAN, ...LESSONS[name].plan, lesson: name });
-  while (!await session.advance(LONGEST_MS, () => session.chapter === chapter));
-  return session;
-}
+const at = (name: string, chapter: number) => play(name, {}, chapter);
 
 Deno.test("what a lesson says of its run is seen in it", async () => {
-  const split = new Viewer(await at("split-vote", 1)).nodes(0, 9);
+  const split = nodeViews(await at("split-vote", 1), 0, 9);
   assertEquals(split.map(({ vote }) => vote), ["n1", "n2", "n1", "n2"]);
   assertEquals(split.map(({ tally }) => tally?.votes), [2, 2, undefined, undefined]);
   const session = await at("snapshot", 1);
-  const nodes = new Viewer(session).nodes(0, 9);
+  const nodes = nodeViews(session, 0, 9);
   assertEquals(nodes.map(({ cells }) => cells.length), [9, 9, 9]);
   const late = nodes.find(({ name }) => name === session.scene!.actor("late"))!;
-  const text = LESSONS.snapshot.chapters[1].text(session.scene!);
+  const text = session.scene!.textOf(LESSONS.snapshot.chapters[1]);
   assertStringIncludes(text, `in place of entries 1 to ${late.first - 1},`);
 });
 
@@ -78,8 +71,8 @@ const SYMPTOMS: Readonly<Record<string, (session: Session) => boolean>> = {
 Deno.test("each mistake beside a lesson does harm, and the real core does not", async () => {
   for (const [name, lesson] of Object.entries(LESSONS)) {
     if (lesson.mistake === undefined) continue;
-    const right = await play(name, lesson, lesson.plan.seed ?? 1, null);
-    const wrong = await play(name, lesson, lesson.plan.seed ?? 1, lesson.mistake);
+    const right = await play(name);
+    const wrong = await play(name, { mistake: lesson.mistake });
     assertEquals(SYMPTOMS[name](right), false, `${name}\n${feedOf(right)}`);
     assertEquals(SYMPTOMS[name](wrong), true, `${name}\n${feedOf(wrong)}`);
   }

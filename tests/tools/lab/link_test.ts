@@ -32,18 +32,10 @@ Deno.test("a link gives back its run and its moment", () => {
 });
 
 Deno.test("what is no run is refused with what is wrong", () => {
-  for (
-    const [text, state] of [
-      ["system=mail", "system mail"],
-      ["nodes=2", "nodes 2"],
-      ["nodes=3.5", "nodes 3.5"],
-      ["seed=-1", "seed -1"],
-      ["seed=", "seed "],
-      ["at=soon", "at soon"],
-      ["do=crash+n1", "action crash n1"],
-      ["world=real", "world real"],
-      ["lesson=cooking", "lesson cooking"],
-      ["mistake=typo", "mistake typo"],
-    ]
-  ) assertThrows(() => parseLink(text), TrilogError, `Cannot read the link: ${state}`);
+  const refuses = (text: string, state: string) =>
+    assertThrows(() => parseLink(text), TrilogError, `Cannot read the link: ${state}`);
+  const numbers = ["nodes=2", "nodes=3.5", "seed=-1", "seed=", "at=soon"];
+  const names = ["system=mail", "world=real", "lesson=cooking", "mistake=typo"];
+  for (const text of [...numbers, ...names]) refuses(text, text.replace("=", " "));
+  refuses("do=crash+n1", "action crash n1");
 });

@@ -1,7 +1,7 @@
 /** The lab's page is one file that loads nothing. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { embedded } from "../../../lib/tools/lab/deno_embed.ts";
+import { embedded } from "../../../lib/tools/grade/deno_embed.ts";
 import { bundlePage } from "../../../lib/tools/lab/deno_page.ts";
 import { pageHtml } from "../../../lib/tools/lab/page_html.ts";
 

@@ -1,13 +1,13 @@
 /** The player of the page, without a page: jumps, steps and changes of a run. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { DEFAULT_PLAN } from "../../../lib/tools/lab/engine/run_plan.ts";
+import type { RunPlan } from "../../../lib/tools/lab/engine/run_plan.ts";
 import { placesOf } from "../../../lib/tools/lab/page/places.ts";
 import { newRun, Player } from "../../../lib/tools/lab/page/player.ts";
 
-async function opened(atMs: number): Promise<Player> {
+async function opened(atMs: number, plan: Partial<RunPlan> = { nodes: 3 }): Promise<Player> {
   const player = new Player(() => {});
-  await player.open({ ...newRun({ nodes: 3 }), atMs });
+  await player.open({ ...newRun(plan), atMs });
   return player;
 }
 
@@ -65,8 +65,7 @@ Deno.test("a step to the next message explains it; what is no action is said", a
 });
 
 Deno.test("a prediction is taken before the run goes on, once for each question", async () => {
-  const player = new Player(() => {});
-  await player.open(newRun({ lesson: "election" }));
+  const player = await opened(0, { lesson: "election" });
   assert(player.picks);
   assert(player.track.nodes.every(({ timer }) => timer!.leftMs > 0), "timers can be compared");
   player.predict("n3");
@@ -93,12 +92,9 @@ Deno.test("the parts of a cut network stand apart, each together", () => {
 });
 
 Deno.test("a lesson waits after each chapter, and has its broken core beside the real one", async () => {
-  const player = new Player(() => {});
-  await player.open({ ...newRun({ ...DEFAULT_PLAN, lesson: "old-term" }), atMs: 0 });
-  assertEquals(player.tracks.map(({ session }) => session.plan.mistake), [
-    null,
-    "counts-old-terms",
-  ]);
+  const player = await opened(0, { lesson: "old-term" });
+  const mistakes = player.tracks.map(({ session }) => session.plan.mistake);
+  assertEquals(mistakes, [null, "counts-old-terms"]);
   player.playing = true;
   player.speed = 100;
   while (player.playing) await player.frame(100);

@@ -5,7 +5,7 @@ import { VERBS } from "../../../lib/tools/lab/engine/actions.ts";
 import { explainNode } from "../../../lib/tools/lab/engine/explain.ts";
 import { DEFAULT_PLAN, LAB_SYSTEMS, type RunPlan } from "../../../lib/tools/lab/engine/run_plan.ts";
 import { Session } from "../../../lib/tools/lab/engine/session.ts";
-import { Viewer } from "../../../lib/tools/lab/engine/view.ts";
+import { nodeViews } from "../../../lib/tools/lab/engine/view.ts";
 import { simulate } from "../../../lib/tools/sim/simulate.ts";
 
 async function playTo(session: Session, atMs: number): Promise<void> {
@@ -65,7 +65,7 @@ Deno.test("every system takes a command and answers it", async () => {
     await session.act(`send ${command}`);
     await playTo(session, 5_000);
     assert(saidIn(session).includes(answer), saidIn(session).join("\n"));
-    const [node] = new Viewer(session).nodes(0, 10);
+    const [node] = nodeViews(session, 0, 10);
     assert(node.cells.every(({ text }) => text !== ""), JSON.stringify(node.cells));
   }
 });
@@ -85,10 +85,7 @@ Deno.test("every action is carried out, and the cluster answers after it was und
   const session = new Session(DEFAULT_PLAN);
   await playTo(session, 3_000);
   for (const [name, { usage }] of Object.entries(VERBS)) {
-    const action = usage.replace("COMMAND", "x").replace(
-      "members n1 n2 n3",
-      "members n1 n2 n3 n4 n5",
-    );
+    const action = usage.replace("COMMAND", "x").replace(/^members .*/, "members n1 n2 n3 n4 n5");
     await session.act(action);
     await playTo(session, session.nowMs + 1_500);
     if (undo[name] !== undefined) await session.act(action.replace(name, undo[name]));
@@ -105,7 +102,7 @@ Deno.test("a wiped node is shown as what it is: a new member with an empty disk"
   await playTo(session, 4_000);
   await session.act("wipe n5");
   await playTo(session, 4_400);
-  const node = () => new Viewer(session).nodes(0, 10)[4];
+  const node = () => nodeViews(session, 0, 10)[4];
   assertStringIncludes(explainNode(node())[0].text, "n5 has an empty disk");
   assert(saidIn(session).includes("members: n1, n2, n3, n4, the new n5"), saidIn(session).join());
   await playTo(session, 8_000);

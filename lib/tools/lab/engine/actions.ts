@@ -26,13 +26,20 @@ const SLOW_TIMEOUTS = 0.5;
 /** How long a wiped node is away, in election timeouts. */
 const WIPED_TIMEOUTS = 1;
 
+/** Cuts or mends both directions between the first node and each of the others. */
 function eachWay(
   { cluster: { network } }: Stage,
-  [from, to]: readonly SimNode[],
+  [node, ...others]: readonly SimNode[],
   act: "cut" | "mend",
 ): void {
-  network[act](from.name, to.name);
-  network[act](to.name, from.name);
+  for (const other of others) {
+    network[act](node.name, other.name);
+    network[act](other.name, node.name);
+  }
+}
+
+function withOthers({ cluster }: Stage, node: SimNode): SimNode[] {
+  return [node, ...cluster.nodes.filter((other) => other !== node)];
 }
 
 /** Every action by its first word; names of nodes follow it. */
@@ -92,20 +99,12 @@ export const VERBS: Readonly<Record<string, Verb>> = {
   isolate: {
     usage: "isolate n1",
     help: "cut a node off from all others",
-    run: (stage, [node]) => {
-      for (const other of stage.cluster.nodes) {
-        if (other !== node) eachWay(stage, [node, other], "cut");
-      }
-    },
+    run: (stage, [node]) => eachWay(stage, withOthers(stage, node), "cut"),
   },
   rejoin: {
     usage: "rejoin n1",
     help: "mend all links of a node",
-    run: (stage, [node]) => {
-      for (const other of stage.cluster.nodes) {
-        if (other !== node) eachWay(stage, [node, other], "mend");
-      }
-    },
+    run: (stage, [node]) => eachWay(stage, withOthers(stage, node), "mend"),
   },
   slow: {
     usage: "slow n1",
@@ -202,11 +201,7 @@ export function act(stage: Stage, line: string): void {
   }
   if (!TO_CLIENT.includes(name)) {
     const file = "lib/tools/lab/engine/actions.ts";
-    stage.observer.note("fault", null, line, {
-      text: verb.help,
-      source: "done from outside",
-      file,
-    });
+    stage.observer.note("fault", line, { text: verb.help, source: "done from outside", file });
   }
   verb.run(stage, nodes, words);
 }

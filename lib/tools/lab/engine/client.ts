@@ -59,7 +59,7 @@ export class LabClient {
   /** Sends `count` different commands to the leader and reports their answers together. */
   burst(count: number): void {
     const most = Math.min(MOST_AT_ONCE, Math.max(1, Math.floor(count) || 1));
-    const lines = Array.from({ length: most }, (_, at) => this.anyCommand(at + 1));
+    const lines = Array.from({ length: most }, (_, at) => anyCommand(this.system, at + 1));
     this.say(`sends ${most} commands`);
     if (this.producer !== null) {
       for (const line of lines) this.produce(this.producer, line);
@@ -74,17 +74,6 @@ export class LabClient {
     void Promise.all(answers).then((all) => {
       this.say(`${all.filter((answered) => answered).length} of ${most} commands were answered`);
     });
-  }
-
-  private anyCommand(number: number): string {
-    switch (this.system) {
-      case "atm":
-        return `deposit account${number} 1`;
-      case "kv":
-        return `set key${number} ${number}`;
-      default:
-        return `w${number}`;
-    }
   }
 
   /** The request that a line asks for, under an id of its own. */
@@ -148,11 +137,11 @@ export class LabClient {
   private say(text: string): void {
     const reason = "A client repeats a request under the same id until it has an answer. The " +
       "machine remembers the ids that it has carried out, so a repeat changes nothing.";
-    this.observer.note(
-      "client",
-      null,
-      text,
-      this.system === "log" ? null : why("sessions", reason),
-    );
+    this.observer.note("client", text, this.system === "log" ? null : why("sessions", reason));
   }
+}
+
+function anyCommand(system: LabSystem, number: number): string {
+  if (system === "atm") return `deposit account${number} 1`;
+  return system === "kv" ? `set key${number} ${number}` : `w${number}`;
 }

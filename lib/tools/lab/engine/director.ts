@@ -53,33 +53,58 @@ export class Scene {
     return this.cast.get(part) ?? "a node";
   }
 
+  /** A text or an action with the name of its actor in the place of each `{part}`. */
+  named(line: string): string {
+    return line.replace(/\{(\w+)\}/g, (_, part) => this.actor(part));
+  }
+
+  textOf({ text }: Chapter): string {
+    return this.named(typeof text === "string" ? text : text(this));
+  }
+
   /** Nodes without a part among `parts`, in the order of their names. */
   others(...parts: readonly string[]): string[] {
     const taken = parts.map((part) => this.actor(part));
     return this.nodes.filter((name) => !taken.includes(name));
   }
+}
 
-  /** Whether a line of the feed since the last cue contains `text`. */
-  said(text: string): boolean {
-    return this.observer.events.some((event) =>
-      event.atMs >= this.sinceMs && event.kind === "client" && event.text.includes(text)
-    );
-  }
+/** Actions, as `actions.ts` has them; see {@link Scene.named}. */
+type Actions = readonly string[] | ((scene: Scene) => readonly string[]);
+
+function linesOf(act: Actions, scene: Scene): readonly string[] {
+  return typeof act === "function" ? act(scene) : act;
 }
 
 export interface Cue {
   readonly when: (scene: Scene) => boolean;
-  /** Actions, as `actions.ts` has them. */
-  readonly act?: (scene: Scene) => readonly string[];
+  readonly act?: Actions;
+}
+
+export function atOnce(act: Actions): Cue {
+  return { when: () => true, act };
+}
+
+export function after(delayMs: number, act: Actions = []): Cue {
+  return { when: ({ passedMs }) => passedMs > delayMs, act };
+}
+
+/** Waits for a line of the client that contains `text`. */
+export function onClientLine(text: string, act: Actions = []): Cue {
+  const when = ({ observer, sinceMs }: Scene) =>
+    observer.events.some((event) =>
+      event.atMs >= sinceMs && event.kind === "client" && event.text.includes(text)
+    );
+  return { when, act };
 }
 
 /** Waits for a leader that has no part in the lesson yet: it is called `part` from then on. */
-export function newLeader(part: string, act: NonNullable<Cue["act"]> = () => []): Cue {
+export function newLeader(part: string, act: Actions = []): Cue {
   return {
     when: ({ leader, cast }) => leader !== null && ![...cast.values()].includes(leader),
     act: (scene) => {
       scene.cast.set(part, scene.leader!);
-      return act(scene);
+      return linesOf(act, scene);
     },
   };
 }
@@ -100,20 +125,21 @@ export interface NodeQuestion {
   readonly ask: string;
   /** The answer that no node is the right one. */
   readonly none: string;
-  /** The node, as the run had it; null: none. */
-  readonly right: (scene: Scene) => string | null;
+  /** The part of the right node; null: none. */
+  readonly right: string | null;
   readonly because: string;
 }
 
 /** A node or one of the given answers, in words. */
 export function rightAnswer(question: Question, scene: Scene): string {
   if ("options" in question) return question.options[question.right];
-  return question.right(scene) ?? question.none;
+  return question.right === null ? question.none : scene.actor(question.right);
 }
 
 export interface Chapter {
   readonly title: string;
-  readonly text: (scene: Scene) => string;
+  /** See {@link Scene.named}. */
+  readonly text: string | ((scene: Scene) => string);
   readonly question?: Question;
   /** What happens after the chapter was read; the next one follows. */
   readonly cues: readonly Cue[];
@@ -148,7 +174,7 @@ export class Director {
 
   /** Takes the present cue: what is to be done now. */
   take(nowMs: number): readonly string[] {
-    const lines = this.next?.act?.(this.scene) ?? [];
+    const lines = linesOf(this.next?.act ?? [], this.scene);
     this.scene.sinceMs = nowMs;
     this.cue += 1;
     const { cues } = this.lesson.chapters[this.chapter];
@@ -156,7 +182,7 @@ export class Director {
       this.chapter += 1;
       this.cue = 0;
     }
-    return lines;
+    return lines.map((line) => this.scene.named(line));
   }
 
   private get next(): Cue | undefined {

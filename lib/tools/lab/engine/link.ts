@@ -5,6 +5,8 @@ import { LESSONS } from "./lessons.ts";
 import { MISTAKES } from "./mistakes.ts";
 import { DEFAULT_PLAN, LAB_SYSTEMS, type RunPlan } from "./run_plan.ts";
 
+const MAX_SAFE = Number.MAX_SAFE_INTEGER;
+
 /** What a link holds: a run, and the moment to show. */
 export interface Link {
   readonly plan: RunPlan;
@@ -15,12 +17,10 @@ export interface Link {
 export function linkText({ plan, atMs }: Link): string {
   const fields = new URLSearchParams();
   const usual = usualPlan(plan.lesson);
-  const changed = (name: "system" | "nodes" | "seed" | "world" | "mistake") => {
-    const value = plan[name];
-    if (value !== null && value !== usual[name]) fields.set(name, String(value));
-  };
   if (plan.lesson !== null) fields.set("lesson", plan.lesson);
-  for (const name of ["world", "system", "nodes", "seed", "mistake"] as const) changed(name);
+  for (const name of ["world", "system", "nodes", "seed", "mistake"] as const) {
+    if (plan[name] !== null && plan[name] !== usual[name]) fields.set(name, String(plan[name]));
+  }
   if (plan.leases !== usual.leases) fields.set("leases", "yes");
   if (plan.faults !== null) fields.set("faults", plan.faults.join(","));
   for (const { atMs, text } of plan.actions) fields.append("do", `${atMs} ${text}`);
@@ -46,32 +46,27 @@ export function parseLink(text: string): Link {
     plan: {
       system,
       world,
-      nodes: numberOf(fields, "nodes", usual.nodes, world === "sim" ? 1 : 3, 7),
-      seed: numberOf(fields, "seed", usual.seed, 0, Number.MAX_SAFE_INTEGER),
+      nodes: numberOf(fields, "nodes", world === "sim" ? 1 : 3, 7) ?? usual.nodes,
+      seed: numberOf(fields, "seed") ?? usual.seed,
       leases: usual.leases || fields.get("leases") === "yes",
       faults: fields.get("faults")?.split(",").filter((kind) => kind !== "") ?? null,
       lesson,
       mistake: nameOf(fields, "mistake", MISTAKES),
       actions: actions.sort((left, right) => left.atMs - right.atMs),
     },
-    atMs: numberOf(fields, "at", 0, 0, Number.MAX_SAFE_INTEGER),
+    atMs: numberOf(fields, "at") ?? 0,
   };
 }
 
-/** What a link need not say. */
-function usualPlan(lesson: string | null): RunPlan {
+/** The plan of a lesson, or of free play: a link names only what differs from it. */
+export function usualPlan(lesson: string | null): RunPlan {
   return lesson === null ? DEFAULT_PLAN : { ...DEFAULT_PLAN, ...LESSONS[lesson].plan, lesson };
 }
 
-function numberOf(
-  fields: URLSearchParams,
-  name: string,
-  byDefault: number,
-  min: number,
-  max: number,
-): number {
+/** Null where the link has no such field. */
+function numberOf(fields: URLSearchParams, name: string, min = 0, max = MAX_SAFE): number | null {
   const text = fields.get(name);
-  if (text === null) return byDefault;
+  if (text === null) return null;
   const value = Number(text);
   const whole = name === "at" || Number.isInteger(value);
   if (text === "" || !whole || !(value >= min && value <= max)) throw wrong(`${name} ${text}`);

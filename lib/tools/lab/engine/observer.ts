@@ -16,8 +16,7 @@ import type {
 } from "../../../consensus/raft/types.ts";
 import type { Carried } from "../../sim/network.ts";
 import { type Described, describeFrame, describeMessage, type Topic } from "./message_text.ts";
-import type { LabEvent } from "./lab_event.ts";
-import { RoleChanges } from "./role_changes.ts";
+import { changesOf, type LabEvent, stateOf } from "./events.ts";
 import { RunRecord } from "./run_record.ts";
 import { type Why, why } from "./why.ts";
 
@@ -36,6 +35,8 @@ export interface Flight {
   /** Why it was lost, such as `cut`; null: it arrives. */
   readonly fault: string | null;
 }
+
+type OfGroup = Described & Pick<Flight, "group">;
 
 /** Lines and messages that are kept. */
 const MOST_EVENTS = 1_000;
@@ -92,34 +93,20 @@ export class Observer {
     return this.entries.get(`${group}/${index}@${term}`);
   }
 
-  note(
-    kind: LabEvent["kind"],
-    node: string | null,
-    text: string,
-    why: Why | null = null,
-    group: string | null = null,
-  ): void {
+  note(kind: LabEvent["kind"], text: string, why: Why | null, group: string | null = null): void {
     this.lines += 1;
-    this.events.push({ number: this.lines, atMs: this.nowMs(), group, node, kind, text, why });
+    this.events.push({ number: this.lines, atMs: this.nowMs(), group, kind, text, why });
     if (this.events.length > MOST_EVENTS) this.events.shift();
   }
 
   /** The network took something; a request outside all groups is a client's. */
   carried({ from, to, label, bytes, sentMs, arrivesMs, fault }: Carried): void {
-    const { group, described } = label === "frame"
+    const described = label === "frame"
       ? this.describeFrame(from, to, bytes)
       : describeCall(label, from, to, bytes);
     this.sent += 1;
-    this.flights.push({
-      number: this.sent,
-      group,
-      from,
-      to,
-      ...described,
-      sentMs,
-      arrivesMs: arrivesMs ?? sentMs + LOST_SHARE * this.flightMs,
-      fault,
-    });
+    arrivesMs ??= sentMs + LOST_SHARE * this.flightMs;
+    this.flights.push({ ...described, number: this.sent, from, to, sentMs, arrivesMs, fault });
     if (this.flights.length > MOST_FLIGHTS) this.flights.shift();
   }
 
@@ -129,9 +116,7 @@ export class Observer {
     const { id } = replica.status();
     this.names.set(id, node);
     this.replicas.set(`${group}/${node}`, replica);
-    const changes = new RoleChanges(raft, node, this.nameOf, (kind, text, why) => {
-      this.note(kind, node, text, why, group);
-    });
+    let before = stateOf(raft);
     this.record.saw(group, node, raft);
     let known: Membership | null = null;
     const step = raft.step.bind(raft);
@@ -139,7 +124,11 @@ export class Observer {
       if (isVoteRequest(input)) this.judge(replica, input.message);
       step(input, nowMs);
       if (raft.membership !== known) this.learnNames(known = raft.membership);
-      changes.after(input);
+      const now = stateOf(raft);
+      for (const { kind, text, why } of changesOf(node, [before, now], input, this.nameOf)) {
+        this.note(kind, text, why, group);
+      }
+      before = now;
       this.record.saw(group, node, raft);
     };
     const takeReady = raft.takeReady.bind(raft);
@@ -176,19 +165,15 @@ export class Observer {
     this.refusals.set(`${this.nameOf(to)}/${this.nameOf(from)}/${preVote}/${term}`, reason);
   }
 
-  private describeFrame(
-    from: string,
-    to: string,
-    bytes: Uint8Array,
-  ): { group: string; described: Described } {
+  private describeFrame(from: string, to: string, bytes: Uint8Array): OfGroup {
     const [group, body] = unpack(bytes.slice()) as [string, Packable];
     const [kind, content] = partsOf(body) as [number, Packable];
-    if (kind !== FrameKind.raft) return { group, described: describeFrame(kind, from, to) };
+    if (kind !== FrameKind.raft) return { group, ...describeFrame(kind, from, to) };
     const message = messageFromWire(from, to, content);
     if (message.kind === "vote_response" && message.granted && !message.preVote) {
       this.record.voted(group, from, to, message.requestTerm);
     }
-    return { group, described: this.withReason(message, describeMessage(message, this.nameOf)) };
+    return { group, ...this.withReason(message, describeMessage(message, this.nameOf)) };
   }
 
   /** A refused vote has the reason that the voter had. */
@@ -206,25 +191,17 @@ function isVoteRequest(input: Input): input is Input & { message: VoteRequest } 
 }
 
 /** Requests of clients and of other nodes, and the answers to them. */
-function describeCall(
-  label: string,
-  from: string,
-  to: string,
-  bytes: Uint8Array,
-): { group: string; described: Described } {
+function describeCall(label: string, from: string, to: string, bytes: Uint8Array): OfGroup {
   const [first] = unpack(bytes.slice()) as [Packable];
   if (label === "request") {
     const [group, method] = String(first).split("/");
     const text = `${from} asks ${to} to carry out a request. Only the leader can: another node ` +
       `passes it on or names the leader.`;
-    return {
-      group,
-      described: { topic: "client", title: `request: ${method}`, why: why("sessions", text) },
-    };
+    return { group, topic: "client", title: `request: ${method}`, why: why("sessions", text) };
   }
   const text = first === true
     ? `${from} answers ${to}: the command is committed and applied, or the read was confirmed.`
     : `${from} cannot answer ${to} now, and says why.`;
   const title = first === true ? "answer" : "refusal";
-  return { group: "", described: { topic: "client", title, why: why("sessions", text) } };
+  return { group: "", topic: "client", title, why: why("sessions", text) };
 }

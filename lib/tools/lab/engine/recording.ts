@@ -5,16 +5,9 @@
 
 import { displayText } from "../../../base/bytes.ts";
 import { type RecordedState, type Recording, serverName } from "../../failure/recording.ts";
-import type { LabEvent } from "./lab_event.ts";
+import type { LabEvent } from "./events.ts";
 import type { Flight } from "./observer.ts";
 import { type CellView, emptyView, type NodeView } from "./view.ts";
-
-export type {
-  RecordedCall,
-  RecordedCommand,
-  RecordedState,
-  Recording,
-} from "../../failure/recording.ts";
 
 /** A message is shown for at least so long: a perfect network takes no time. */
 const LEAST_FLIGHT_MS = 12;
@@ -41,36 +34,26 @@ export function recordedNodes(recording: Recording, atMs: number, most: number):
   }
   const newest = Math.max(0, ...logs.map((log) => log.at(-1)?.index ?? 0));
   return logs.map((log, server) => {
-    const term = state.get(server)?.term ?? 0;
+    const { up, isLeader, term = 0 } = state.get(server) ?? {};
     const chosen = votes.filter((vote) =>
       vote.voter === server && vote.term === term && vote.atMs <= atMs
     ).map(({ candidate }) => serverName(candidate));
     const vote = chosen.length === 0 ? null : [...new Set(chosen)].join(", ");
-    return { ...nodeView(server, state.get(server), log, newest - most), vote };
+    const last = log.at(-1)?.index ?? 0;
+    return {
+      ...emptyView(serverName(server), []),
+      state: up ? "running" : "down",
+      role: isLeader ? "leader" : "follower",
+      term,
+      vote,
+      commit: last,
+      applied: last,
+      synced: last,
+      first: log[0]?.index ?? 1,
+      last,
+      cells: log.filter(({ index }) => index > newest - most),
+    };
   });
-}
-
-function nodeView(
-  server: number,
-  state: RecordedState | undefined,
-  log: readonly CellView[],
-  after: number,
-): NodeView {
-  const last = log.at(-1)?.index ?? 0;
-  return {
-    ...emptyView(serverName(server), []),
-    state: state?.up === true ? "running" : "down",
-    role: state?.isLeader === true ? "leader" : "follower",
-    term: state?.term ?? 0,
-
-    commit: last,
-    applied: last,
-    synced: last,
-    first: log[0]?.index ?? 1,
-    last,
-
-    cells: log.filter(({ index }) => index > after),
-  };
 }
 
 /** Whether messages from one server to the other were lost at a moment. */
@@ -85,33 +68,22 @@ export function recordedCut(recording: Recording, atMs: number, from: string, to
 /** Requests and answers that were on their way at a moment. */
 export function recordedFlights({ calls }: Recording, atMs: number): Flight[] {
   const flights: Flight[] = [];
+  const add = (number: number, from: number, to: number, flight: Passage) => {
+    if (atMs < flight.sentMs || atMs > flight.arrivesMs) return;
+    const ends = { from: serverName(from), to: serverName(to) };
+    flights.push({ number, group: "", why: null, fault: null, ...ends, ...flight });
+  };
   calls.forEach(({ from, to, sentMs, endedMs, request, answer }, at) => {
     const lasts = Math.max(LEAST_FLIGHT_MS, Math.min(endedMs - sentMs, 3 * LEAST_FLIGHT_MS));
-    const common = { group: "", why: null, fault: null };
-    if (sentMs <= atMs && atMs <= sentMs + lasts) {
-      const ends = {
-        from: serverName(from),
-        to: serverName(to),
-        sentMs,
-        arrivesMs: sentMs + lasts,
-      };
-      flights.push({ ...common, ...ends, number: 2 * at, topic: "entries", title: request });
-    }
-    if (answer !== null && endedMs <= atMs && atMs <= endedMs + LEAST_FLIGHT_MS) {
-      const ends = { from: serverName(to), to: serverName(from) };
-      const times = { sentMs: endedMs, arrivesMs: endedMs + LEAST_FLIGHT_MS };
-      flights.push({
-        ...common,
-        ...ends,
-        ...times,
-        number: 2 * at + 1,
-        topic: "answer",
-        title: answer,
-      });
-    }
+    add(2 * at, from, to, { topic: "entries", title: request, sentMs, arrivesMs: sentMs + lasts });
+    if (answer === null) return;
+    const arrivesMs = endedMs + LEAST_FLIGHT_MS;
+    add(2 * at + 1, to, from, { topic: "answer", title: answer, sentMs: endedMs, arrivesMs });
   });
   return flights;
 }
+
+type Passage = Pick<Flight, "topic" | "title" | "sentMs" | "arrivesMs">;
 
 /** Starts, ends, leaders and what the program printed, up to a moment. */
 export function recordedEvents(recording: Recording, atMs: number): LabEvent[] {
@@ -119,15 +91,7 @@ export function recordedEvents(recording: Recording, atMs: number): LabEvent[] {
   const before = new Map<number, RecordedState>();
   const events: LabEvent[] = [];
   const note = (atMs: number, kind: LabEvent["kind"], text: string) =>
-    events.push({
-      number: events.length + 1,
-      atMs,
-      group: null,
-      node: null,
-      kind,
-      text,
-      why: null,
-    });
+    events.push({ number: events.length + 1, atMs, group: null, kind, text, why: null });
   for (const state of states) {
     if (state.atMs > atMs) break;
     const { server, up, isLeader, term, reaches } = state;

@@ -56,10 +56,8 @@ export class Session {
     const client = new LabClient(cluster, plan.system, observer, new Prng(plan.seed ^ 0xc11e47));
     this.stage = { cluster, operator, client, observer };
     this.waiting = [...plan.actions];
-    const lesson = plan.lesson === null ? undefined : LESSONS[plan.lesson];
-    this.director = lesson === undefined
-      ? null
-      : new Director(lesson, new Scene(cluster, observer));
+    const scene = new Scene(cluster, observer);
+    this.director = plan.lesson === null ? null : new Director(LESSONS[plan.lesson], scene);
     simulation.run().then(() => this.end({ failure: null, group: null }), (thrown) => {
       this.end(this.brokenBy(thrown instanceof Error ? thrown.message : String(thrown)));
     });
@@ -154,19 +152,15 @@ export class Session {
     const [, group = null, text] = /^(?:group (\w+): )?([^]*)$/.exec(said)!;
     const named = text.replace(/\b[0-9a-f]{16}\b/g, observer.nameOf);
     const down = cluster.nodes.filter(({ running }) => !running).map(({ name }) => name);
-    const recording = observer.record.recording(
-      group ?? cluster.groups[0].name,
-      named,
-      cluster.nodes.length,
-      down,
-    );
+    const shown = group ?? cluster.groups[0].name;
+    const recording = observer.record.recording(shown, named, cluster.nodes.length, down);
     return { failure: failureOf(recording), group };
   }
 
   private end(ending: Ending): void {
     this.ending = ending;
     const { failure, group } = ending;
-    if (failure !== null) this.observer.note("broken", null, failure.sentence, null, group);
+    if (failure !== null) this.observer.note("broken", failure.sentence, null, group);
     this.scheduler.end();
   }
 }

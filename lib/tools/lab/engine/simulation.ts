@@ -57,9 +57,23 @@ const WORLD = {
 
 /** The run that a plan describes, on a scheduler of its own. */
 export function newSimulation(plan: RunPlan, scheduler: Scheduler): Watched {
-  return plan.world === "sim"
-    ? seededSimulation(plan, scheduler)
-    : new LabSimulation(plan, scheduler);
+  if (plan.world === "sim") return seededSimulation(plan, scheduler);
+  const { nodes, seed, system, leases } = plan;
+  const options: SimOptions = {
+    ...WORLD,
+    system: system === "log" ? "atm" : system,
+    nodes,
+    leases,
+  };
+  const cluster = new Cluster(scheduler, options, newSystem(plan, options), new Prng(seed).fork());
+  cluster.network.announcesEnds = false;
+  const operator = new Operator(cluster);
+  const run = async () => {
+    cluster.bootstrap();
+    operator.start();
+    await scheduler.runUntil(Infinity);
+  };
+  return { cluster, operator, run };
 }
 
 /** The very run of `trilog sim --seed`. */
@@ -70,36 +84,7 @@ function seededSimulation({ seed, system, faults }: RunPlan, scheduler: Schedule
   return new GroupSimulation(seed, options, scheduleOf(seed, options), scheduler);
 }
 
-class LabSimulation implements Watched {
-  readonly cluster: Cluster;
-  readonly operator: Operator;
-
-  constructor({ nodes, seed, system, leases, mistake }: RunPlan, scheduler: Scheduler) {
-    const random = new Prng(seed);
-    const options: SimOptions = {
-      ...WORLD,
-      system: system === "log" ? "atm" : system,
-      nodes,
-      leases,
-    };
-    const hosted = newSystem(system, options, mistake);
-    this.cluster = new Cluster(scheduler, options, hosted, random.fork());
-    this.cluster.network.announcesEnds = false;
-    this.operator = new Operator(this.cluster);
-  }
-
-  async run(): Promise<void> {
-    this.cluster.bootstrap();
-    this.operator.start();
-    await this.cluster.scheduler.runUntil(Infinity);
-  }
-}
-
-function newSystem(
-  system: RunPlan["system"],
-  options: SimOptions,
-  mistake: string | null,
-): HostedSystem {
+function newSystem({ system, mistake }: RunPlan, options: SimOptions): HostedSystem {
   switch (system) {
     case "log":
       return new BareLog();

@@ -64,81 +64,68 @@ const KINDS = {
 /** Trouble of a node whose disk was wiped, until it has started again. */
 export const EMPTY_DISK = "empty disk";
 
-/** Reads the state of all nodes; a node that is down shows its last state. */
-export class Viewer {
-  constructor(private readonly session: Session) {}
+/**
+ * The state of all nodes in a group; a node that is down shows its last state. `most`: entries that
+ * are shown of each log, the newest ones.
+ */
+export function nodeViews(session: Session, group: number, most: number): NodeView[] {
+  const { nodes } = session.stage.cluster;
+  const newest = Math.max(0, ...nodes.map((node) => node.replica(group)?.raft.lastIndex ?? 0));
+  return nodes.map((node) => nodeView(session, node, group, Math.max(1, newest - most + 1)));
+}
 
-  /** `most`: entries that are shown of each log, the newest ones. */
-  nodes(group: number, most: number): NodeView[] {
-    const { cluster } = this.session.stage;
-    const newest = Math.max(
-      0,
-      ...cluster.nodes.map((node) => node.replica(group)?.raft.lastIndex ?? 0),
-    );
-    return cluster.nodes.map((node) => this.node(node, group, Math.max(1, newest - most + 1)));
-  }
+function nodeView(session: Session, node: SimNode, group: number, from: number): NodeView {
+  const { observer, stage } = session;
+  const { name: groupName } = stage.cluster.groups[group];
+  const replica = node.replica(group) ?? observer.replica(groupName, node.name);
+  // A wiped node has another identity, and nothing of the former one.
+  if (replica === undefined) return emptyView(node.name, []);
+  if (replica.status().id !== node.id) return emptyView(node.name, [EMPTY_DISK]);
+  const { raft } = replica;
+  const status = raft.status();
+  const name = (id: string | null) => id === null ? null : observer.nameOf(id);
+  const nowMs = node.clock.monotonicMs();
+  const { voters, outgoing, learners } = status.membership;
+  return {
+    name: node.name,
+    state: !node.running ? "down" : node.process.paused ? "paused" : "running",
+    role: status.role,
+    term: status.term,
+    vote: name(status.vote),
+    leader: name(status.leader),
+    tally: tallyOf(raft, status),
+    commit: status.commit,
+    applied: status.applied,
+    synced: status.synced,
+    first: status.firstIndex,
+    last: status.last.index,
+    timer: node.running ? timerOf(raft, nowMs) : null,
+    leaseMs: status.leaseUntilMs === null ? null : Math.max(0, status.leaseUntilMs - nowMs),
+    isMember: voters.includes(status.id) || outgoing.includes(status.id),
+    isLearner: learners.includes(status.id),
+    cells: cellsOf(session, groupName, raft, from),
+    troubles: troublesOf(node),
+  };
+}
 
-  private node(node: SimNode, group: number, from: number): NodeView {
-    const { observer, stage } = this.session;
-    const { name: groupName } = stage.cluster.groups[group];
-    const replica = node.replica(group) ?? observer.replica(groupName, node.name);
-    // A wiped node has another identity, and nothing of the former one.
-    if (replica === undefined) return emptyView(node.name, []);
-    if (replica.status().id !== node.id) return emptyView(node.name, [EMPTY_DISK]);
-    const { raft } = replica;
-    const status = raft.status();
-    const name = (id: string | null) => id === null ? null : observer.nameOf(id);
-    const nowMs = node.clock.monotonicMs();
-    const { voters, outgoing, learners } = status.membership;
-    return {
-      name: node.name,
-      state: !node.running ? "down" : node.process.paused ? "paused" : "running",
-      role: status.role,
-      term: status.term,
-      vote: name(status.vote),
-      leader: name(status.leader),
-      tally: tallyOf(raft, status),
-      commit: status.commit,
-      applied: status.applied,
-      synced: status.synced,
-      first: status.firstIndex,
-      last: status.last.index,
-      timer: node.running ? timerOf(raft, nowMs) : null,
-      leaseMs: status.leaseUntilMs === null ? null : Math.max(0, status.leaseUntilMs - nowMs),
-      isMember: voters.includes(status.id) || outgoing.includes(status.id),
-      isLearner: learners.includes(status.id),
-      cells: this.cells(raft, status, group, from),
-      troubles: troublesOf(node),
-    };
+function cellsOf({ observer, plan }: Session, group: string, raft: Raft, from: number): CellView[] {
+  const { firstIndex, last, applied, commit, synced } = raft.status();
+  const cells: CellView[] = [];
+  for (let index = Math.max(from, firstIndex); index <= last.index; index += 1) {
+    const term = raft["core"].log.termAt(index) ?? 0;
+    const entry = observer.entry(group, index, term);
+    const kind = entry === undefined ? "command" : KINDS[entry.kind];
+    const text = entry === undefined ? "" : entryText(plan.system, entry, observer.nameOf);
+    const state = index <= applied
+      ? "applied"
+      : index <= commit
+      ? "committed"
+      : index <= synced
+      ? "synced"
+      : "written";
+    cells.push({ index, term, kind, text, state });
   }
-
-  private cells(raft: Raft, status: RaftStatus, group: number, from: number): CellView[] {
-    const { observer, stage } = this.session;
-    const { name } = stage.cluster.groups[group];
-    const { log } = raft["core"];
-    const cells: CellView[] = [];
-    for (let index = Math.max(from, status.firstIndex); index <= status.last.index; index += 1) {
-      const term = log.termAt(index) ?? 0;
-      const entry = observer.entry(name, index, term);
-      const state = index <= status.applied
-        ? "applied"
-        : index <= status.commit
-        ? "committed"
-        : index <= status.synced
-        ? "synced"
-        : "written";
-      cells.push({
-        index,
-        term,
-        kind: entry === undefined ? "command" : KINDS[entry.kind],
-        text: entry === undefined
-          ? ""
-          : entryText(this.session.plan.system, entry, observer.nameOf),
-        state,
-      });
-    }
-    return cells;
-  }
+  return cells;
 }
 
 export function emptyView(name: string, troubles: readonly string[]): NodeView {

@@ -1,23 +1,20 @@
 /** The page: one player, and everything that shows or steers it. */
 
-import { Component, type ComponentChildren, type VNode } from "./preact.ts";
+import { Component, type ComponentChildren, html, type VNode } from "./preact.ts";
 import { failureHtml } from "../../failure/view.ts";
-import { LESSONS } from "../engine/lessons.ts";
 import { LANGUAGES } from "../engine/languages.ts";
+import { linkText, parseLink, usualPlan } from "../engine/link.ts";
 import { MISTAKES } from "../engine/mistakes.ts";
-import type { LabEvent } from "../engine/lab_event.ts";
-import type { Topic } from "../engine/message_text.ts";
-import { linkText, parseLink } from "../engine/link.ts";
+import type { LabEvent } from "../engine/events.ts";
 import { browser, type KeyInput, type PageEvent } from "./browser.ts";
 import { RunForm, Transport } from "./controls.ts";
 import { Feed } from "./feed.ts";
-import { html } from "./html.ts";
 import { Inspector } from "./inspector.ts";
 import { LessonPanel } from "./lesson_panel.ts";
 import { Logs } from "./logs.ts";
 import { newRun, Player, type Selection, type Track } from "./player.ts";
 import { Ring } from "./ring.ts";
-import { outline, TOPIC_NAMES } from "./shapes.ts";
+import { legend } from "./shapes.ts";
 
 const THEMES = ["auto", "light", "dark"] as const;
 const THEME_KEY = "trilog-theme";
@@ -26,15 +23,19 @@ const FIELDS = ["INPUT", "SELECT"];
 /** With reduced motion the page changes this often, in milliseconds. */
 const CALM_MS = 400;
 
-export class App extends Component<{ readonly about: () => void }> {
+interface AppState {
+  readonly theme: string;
+  readonly copied: boolean;
+  /** Whether a narrow window shows all that can be chosen. */
+  readonly more: boolean;
+  /** Which of two runs a narrow window shows. */
+  readonly shown: number;
+}
+
+export class App extends Component<{ readonly about: () => void }, AppState> {
+  override state: AppState = { theme: "auto", copied: false, more: false, shown: 0 };
   private readonly player = new Player(() => this.setState({}));
   private lastFrameMs = 0;
-  private theme = "auto";
-  private copied = false;
-  /** Whether a narrow window shows all that can be chosen. */
-  private more = false;
-  /** Which of two runs a narrow window shows. */
-  private shown = 0;
   private readonly still = browser.matchMedia("(prefers-reduced-motion: reduce)").matches;
 
   override componentDidMount(): void {
@@ -72,17 +73,10 @@ export class App extends Component<{ readonly about: () => void }> {
     void this.player.open(link);
   };
 
-  private readonly act = (text: string): void => {
-    void this.player.act(text).then(() => this.keepAddress());
-  };
+  private readonly act = (text: string): void => this.after(this.player.act(text));
 
   private readonly select = (selection: Selection): void => {
     this.player.selection = selection;
-    this.setState({});
-  };
-
-  private readonly toggleMore = (): void => {
-    this.more = !this.more;
     this.setState({});
   };
 
@@ -97,52 +91,50 @@ export class App extends Component<{ readonly about: () => void }> {
     browser.history.replaceState(null, "", `#${linkText(this.player.link)}`);
   }
 
+  private after(work: Promise<void>): void {
+    void work.then(() => this.keepAddress());
+  }
+
   private readonly copy = (): void => {
     this.keepAddress();
-    this.copied = true;
     void browser.navigator.clipboard?.writeText(browser.location.href).catch(() => {});
-    this.setState({});
+    this.setState({ copied: true });
   };
 
   private setTheme(theme: string): void {
-    this.theme = theme;
     browser.document.documentElement.dataset.theme = theme;
     store(THEME_KEY, theme);
-    this.setState({});
+    this.setState({ theme });
   }
 
   private key({ key, ctrlKey, metaKey, altKey, target }: KeyInput): void {
     const typing = FIELDS.includes(target.tagName) || ctrlKey || metaKey || altKey;
     if (typing || this.player.tracks.length === 0) return;
-    const then = () => this.keepAddress();
-    if (key === "e") void this.player.step().then(then);
-    else if (key === "m") void this.player.stepMessage().then(then);
-    else if (key === "Home") void this.player.seek(0).then(then);
+    if (key === "e") this.after(this.player.step());
+    else if (key === "m") this.after(this.player.stepMessage());
+    else if (key === "Home") this.after(this.player.seek(0));
     else if (key === "k") this.toggle();
   }
 
   override render(): ComponentChildren {
-    const { player } = this;
+    const { player, state: { theme, copied, more } } = this;
     if (player.tracks.length === 0) return html`<p class="empty">Starting the run…</p>`;
-    const after = (work: Promise<void>) => void work.then(() => this.keepAddress());
     const setSpeed = (speed: number) => {
       player.speed = speed;
       this.setState({});
     };
     return html`
-      <header class=${this.more ? "top more" : "top"}>
+      <header class=${more ? "top more" : "top"}>
         <h1>trilog <span>lab</span></h1>
         <${RunForm} plan=${player.plan} nodes=${player.track.nodes.length} open=${this.open} />
-        <button type="button" class="opener" aria-expanded=${this.more}
-          onClick=${this.toggleMore}>More</button>
+        <button type="button" class="opener" aria-expanded=${more}
+          onClick=${() => this.setState({ more: !more })}>More</button>
         <div class="tools">
-          <label>Theme <select value=${this.theme}
+          <label>Theme <select value=${theme}
             onChange=${(event: PageEvent) => this.setTheme(event.currentTarget.value)}>
             ${THEMES.map((theme) => html`<option>${theme}</option>`)}
           </select></label>
-          <button type="button" onClick=${this.copy}>${this.copied
-            ? "Copied"
-            : "Copy link"}</button>
+          <button type="button" onClick=${this.copy}>${copied ? "Copied" : "Copy link"}</button>
           <button type="button" onClick=${this.props.about}>About</button>
         </div>
       </header>
@@ -159,16 +151,15 @@ export class App extends Component<{ readonly about: () => void }> {
         </div>
       </main>
       <${Transport} player=${player} toggle=${this.toggle} setSpeed=${setSpeed}
-        step=${() => after(player.step())} stepMessage=${() => after(player.stepMessage())}
-        seek=${(atMs: number) => after(player.seek(atMs))} restart=${() => after(player.seek(0))} />
+        step=${() => this.after(player.step())}
+        stepMessage=${() => this.after(player.stepMessage())}
+        seek=${(atMs: number) => this.after(player.seek(atMs))} />
     `;
   }
 
   private readonly predict = (answer: string): void => this.player.predict(answer);
 
-  private readonly learn = (lesson: string | null): void => {
-    this.open(lesson === null ? {} : { ...LESSONS[lesson].plan, lesson });
-  };
+  private readonly learn = (lesson: string | null): void => this.open(usualPlan(lesson));
 
   /** Beside the number of runs: whether there is a lesson, and whether the picture fits a screen. */
   private layout(): string {
@@ -184,18 +175,13 @@ export class App extends Component<{ readonly about: () => void }> {
   /** A narrow window shows one of two runs. */
   private tabs(): VNode | null {
     if (this.player.tracks.length === 1) return null;
-    const show = (track: number) => () => {
-      this.shown = track;
-      this.setState({});
-    };
-    return html`
-      <div class="tabs" role="group" aria-label="Which run">${["The real core", "With the mistake"]
-        .map((title, at) =>
-          html`<button type="button" aria-pressed=${this.shown === at} onClick=${
-            show(at)
-          }>${title}</button>`
-        )}</div>
-    `;
+    const tab = (title: string, shown: number) =>
+      html`
+        <button type="button" aria-pressed=${this.state.shown === shown}
+          onClick=${() => this.setState({ shown })}>${title}</button>
+      `;
+    const tabs = ["The real core", "With the mistake"].map(tab);
+    return html`<div class="tabs" role="group" aria-label="Which run">${tabs}</div>`;
   }
 
   /** One run: the ring, what can be sent, and the logs. */
@@ -205,10 +191,12 @@ export class App extends Component<{ readonly about: () => void }> {
     const { mistake } = session.plan;
     const title = mistake === null ? "The real core" : `With a mistake: ${MISTAKES[mistake].title}`;
     const { groups, network } = session.stage.cluster;
+    const isAside = player.tracks.length > 1 && at !== this.state.shown;
+    const classes = `card stage ${mistake === null ? "" : "mistaken"} ${isAside ? "aside" : ""}`;
+    const selection = at === 0 ? player.selection : null;
+    const prompt = session.plan.world === "lab" ? this.commandLine() : null;
     return html`
-      <section key=${at} aria-label=${title} class=${`card stage ${
-        mistake === null ? "" : "mistaken"
-      } ${player.tracks.length > 1 && at !== this.shown ? "aside" : ""}`}>
+      <section key=${at} aria-label=${title} class=${classes}>
         ${player.tracks.length > 1 || mistake !== null ? html`<h2>${title}</h2>` : null}
         ${mistake === null ? null : html`<p>${MISTAKES[mistake].text}</p>`}
         ${this.ending(track)}
@@ -218,20 +206,15 @@ export class App extends Component<{ readonly about: () => void }> {
           flights=${session.observer.flightsAt(session.nowMs, groups[player.group].name)}
           isCut=${(from: string, to: string) => network.isCut(from, to)}
           nowMs=${session.nowMs}
-          selection=${at === 0 ? player.selection : null}
+          selection=${selection}
           still=${this.still}
           select=${this.select}
           pick=${player.picks ? this.predict : null}
           act=${this.act}
         />
         ${player.tracks.length > 1 ? lastAnswer(track) : null}
-        <${Logs} nodes=${nodes} selection=${at === 0 ? player.selection : null} select=${this
-          .select} />
-        ${at === 0
-          ? html`<div class="below">${legend()} ${
-            session.plan.world === "lab" ? this.commandLine() : null
-          }</div>`
-          : null}
+        <${Logs} nodes=${nodes} selection=${selection} select=${this.select} />
+        ${at === 0 ? html`<div class="below">${legend()} ${prompt}</div>` : null}
       </section>
     `;
   }
@@ -299,28 +282,8 @@ export class App extends Component<{ readonly about: () => void }> {
 /** The last line about the client of a run, to compare the two. */
 function lastAnswer({ session }: Track): VNode {
   const last = session.observer.events.findLast(({ kind }) => kind === "client");
-  return html`<p class="last"><strong>Client:</strong> ${
-    last?.text ?? "has asked nothing yet"
-  }</p>`;
-}
-
-function legend(): VNode {
-  const topics: readonly Topic[] = [
-    "vote",
-    "ballot",
-    "entries",
-    "heartbeat",
-    "answer",
-    "snapshot",
-    "client",
-  ];
-  return html`
-    <ul class="legend" aria-label="Kinds of messages">${topics.map((topic) =>
-      html`<li><svg viewBox="-11 -11 22 22" class=${`message ${topic}`} aria-hidden="true">${
-        outline(topic)
-      }</svg>${TOPIC_NAMES[topic]}</li>`
-    )}</ul>
-  `;
+  const text = last?.text ?? "has asked nothing yet";
+  return html`<p class="last"><strong>Client:</strong> ${text}</p>`;
 }
 
 /** The page also works where it may store nothing. */

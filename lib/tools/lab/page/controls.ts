@@ -1,12 +1,12 @@
 /** Choosing a run, and playing it. */
 
-import type { VNode } from "./preact.ts";
+import { html, type VNode } from "./preact.ts";
 import { LESSONS } from "../engine/lessons.ts";
+import { usualPlan } from "../engine/link.ts";
 import { MISTAKES } from "../engine/mistakes.ts";
 import { LAB_SYSTEMS, type LabSystem, type RunPlan } from "../engine/run_plan.ts";
 import type { PageEvent } from "./browser.ts";
 import { timeText } from "./feed.ts";
-import { html } from "./html.ts";
 import { type Player, SPEEDS } from "./player.ts";
 
 const SYSTEM_NAMES: Readonly<Record<LabSystem, string>> = {
@@ -36,10 +36,7 @@ export function RunForm(
       faults: null,
       [name]: read(event.currentTarget.value),
     });
-  const learn = (event: PageEvent) => {
-    const lesson = event.currentTarget.value;
-    open(lesson === "" ? {} : { ...LESSONS[lesson].plan, lesson });
-  };
+  const learn = (event: PageEvent) => open(usualPlan(event.currentTarget.value || null));
   return html`
     <form class="run" onSubmit=${(event: PageEvent) => event.preventDefault()}>
       <label class="always">Lesson <select value=${plan.lesson ?? ""} onChange=${learn}>
@@ -58,10 +55,8 @@ export function RunForm(
       </select></label>
       <label>Seed <input type="number" min="0" max="999999999" value=${plan.seed}
         onChange=${change("seed", (text) => Math.max(0, Math.floor(Number(text))))} /></label>
-      <label>Mistake <select value=${plan.mistake ?? ""} onChange=${change(
-        "mistake",
-        (text) => text || null,
-      )}>
+      <label>Mistake <select value=${plan.mistake ?? ""}
+        onChange=${change("mistake", (text) => text || null)}>
         <option value="">none</option>
         ${Object.entries(MISTAKES).map(([name, { title }]) =>
           html`<option value=${name}>${title}</option>`
@@ -72,14 +67,13 @@ export function RunForm(
 }
 
 export function Transport(
-  { player, toggle, step, stepMessage, seek, setSpeed, restart }: {
+  { player, toggle, step, stepMessage, seek, setSpeed }: {
     readonly player: Pick<Player, "playing" | "speed" | "nowMs" | "reachedMs">;
     readonly toggle: () => void;
     readonly step: () => void;
     readonly stepMessage: () => void;
     readonly seek: (atMs: number) => void;
     readonly setSpeed: (speed: number) => void;
-    readonly restart: () => void;
   },
 ): VNode {
   const { playing, speed, nowMs, reachedMs } = player;
@@ -87,7 +81,7 @@ export function Transport(
   return html`
     <div class="transport" role="group" aria-label="Playback">
       <button type="button" title="From the beginning (Home)"
-        onClick=${restart}>Start</button>
+        onClick=${() => seek(0)}>Start</button>
       <button type="button" class="main" title="K" onClick=${toggle}>${playing
         ? "Pause"
         : "Play"}</button>

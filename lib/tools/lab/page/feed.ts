@@ -1,8 +1,7 @@
 /** What happened, newest first. */
 
-import type { VNode } from "./preact.ts";
-import type { LabEvent } from "../engine/lab_event.ts";
-import { html, Kept } from "./html.ts";
+import { html, Kept, type VNode } from "./preact.ts";
+import type { LabEvent } from "../engine/events.ts";
 import type { Selection } from "./player.ts";
 
 /** Lines that are shown; the run keeps more. */

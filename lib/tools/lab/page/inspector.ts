@@ -1,23 +1,19 @@
 /** What was clicked: why it is so, and what can be done to it. */
 
-import type { VNode } from "./preact.ts";
+import { html, type VNode } from "./preact.ts";
 import { explainCell, explainNode } from "../engine/explain.ts";
 import type { NodeView } from "../engine/view.ts";
 import type { Why } from "../engine/why.ts";
-import { html } from "./html.ts";
 import type { Player } from "./player.ts";
 import { stateText } from "./ring.ts";
 
 type Act = (text: string) => void;
 
-export function Inspector(
-  { player, act }: { readonly player: Player; readonly act: Act },
-): VNode {
-  const { selection, track: { nodes } } = player;
+export function Inspector({ player, act }: { readonly player: Player; readonly act: Act }): VNode {
   return html`
-    <section class="card inspector" aria-label="Why?" aria-live="polite">${selection === null
-      ? hint()
-      : content(selection, nodes, player, act)}</section>
+    <section class="card inspector" aria-label="Why?" aria-live="polite">
+      ${content(player, act)}
+    </section>
   `;
 }
 
@@ -29,17 +25,12 @@ function hint(): VNode {
   `;
 }
 
-function content(
-  selection: NonNullable<Player["selection"]>,
-  nodes: readonly NodeView[],
-  player: Player,
-  act: Act,
-): VNode {
+function content(player: Player, act: Act): VNode {
+  const { selection, track: { nodes } } = player;
+  if (selection === null) return hint();
   switch (selection.kind) {
     case "note":
-      return html`<h2>${selection.title}</h2>${
-        selection.why === null ? null : reason(selection.why)
-      }`;
+      return html`<h2>${selection.title}</h2>${selection.why && reason(selection.why)}`;
     case "link":
       return link(selection.from, selection.to, player, act);
     case "cell": {
@@ -79,11 +70,8 @@ function machine({ name, state, troubles, role }: NodeView, act: Act): VNode {
   const button = (label: string, verb: string) =>
     html`<button type="button" onClick=${() => act(`${verb} ${name}`)}>${label}</button>`;
   const has = (trouble: string) => troubles.includes(trouble);
-  if (state === "down") {
-    return html`<div class="buttons">${button("Start", "start")} ${
-      button("Wipe disk", "wipe")
-    }</div>`;
-  }
+  const wipe = button("Wipe disk", "wipe");
+  if (state === "down") return html`<div class="buttons">${button("Start", "start")} ${wipe}</div>`;
   return html`
     <div class="buttons" role="group" aria-label=${`Do to ${name}`}>
       ${button("Kill", "crash")} ${button("Power off", "power")}
@@ -93,10 +81,7 @@ function machine({ name, state, troubles, role }: NodeView, act: Act): VNode {
       ${has("slow disk") ? button("Quick disk", "quick") : button("Slow disk", "slow")}
       ${has("full disk") ? button("Free disk", "free") : button("Fill disk", "fill")}
       ${has("stopped clock") ? button("Start clock", "thaw") : button("Stop clock", "freeze")}
-      ${button("Wipe disk", "wipe")} ${button("Cut off", "isolate")} ${button(
-        "Reconnect",
-        "rejoin",
-      )}
+      ${wipe} ${button("Cut off", "isolate")} ${button("Reconnect", "rejoin")}
     </div>
   `;
 }

@@ -1,10 +1,9 @@
 /** The text of a lesson, with the prediction that comes before what happens. */
 
-import type { VNode } from "./preact.ts";
+import { html, type VNode } from "./preact.ts";
 import { type Chapter, type Lesson, type Question, rightAnswer } from "../engine/director.ts";
 import { LESSONS } from "../engine/lessons.ts";
 import { browser } from "./browser.ts";
-import { html } from "./html.ts";
 import type { Player } from "./player.ts";
 
 interface Acts {
@@ -32,7 +31,7 @@ export function LessonPanel(
       <p class="source">${title} · ${session.chapter + 1} of ${chapters.length} · ${source}</p>
       ${verdict(lesson, player)}
       <h2>${chapter.title}</h2>
-      <p>${chapter.text(session.scene!)}</p>
+      <p>${session.scene!.textOf(chapter)}</p>
       ${next(chapter, player, acts)}
     </section>
   `;

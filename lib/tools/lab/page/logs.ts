@@ -1,8 +1,8 @@
 /** The logs of all nodes, one below the other. */
 
-import type { VNode } from "./preact.ts";
+import { html, Kept, type VNode } from "./preact.ts";
+import { isLeading } from "../engine/explain.ts";
 import type { CellView, NodeView } from "../engine/view.ts";
-import { html, Kept } from "./html.ts";
 import type { Selection } from "./player.ts";
 import { termClass } from "./shapes.ts";
 
@@ -12,31 +12,48 @@ interface LogsProps {
   readonly select: (selection: Selection) => void;
 }
 
-export const STATES: Readonly<Record<CellView["state"], string>> = {
+const STATES: Readonly<Record<CellView["state"], string>> = {
   written: "not yet on its disk",
   synced: "on its disk",
   committed: "committed",
   applied: "committed and applied",
 };
 
-export function Logs({ nodes, selection, select }: LogsProps): VNode {
+export function Logs(props: LogsProps): VNode {
+  const { nodes, selection } = props;
   const chosen = selection?.kind === "cell" ? `${selection.node}/${selection.index}` : "";
   const stamp = JSON.stringify([
     chosen,
     nodes.map(({ name, state, role, cells, first }) => [name, state, role, cells, first]),
   ]);
-  return html`<${Kept} stamp=${stamp} render=${() => table(nodes, chosen, select)} />`;
+  return html`<${Kept} stamp=${stamp} render=${() => table(props, chosen)} />`;
 }
 
-function table(
-  nodes: readonly NodeView[],
-  chosen: string,
-  select: (selection: Selection) => void,
-): VNode {
+function table({ nodes, select }: LogsProps, chosen: string): VNode {
   const indexes = nodes.flatMap(({ cells }) => cells.map(({ index }) => index));
   const first = Math.min(...indexes);
   const last = Math.max(0, ...indexes);
   const columns = Array.from({ length: Math.max(0, last - first + 1) }, (_, at) => first + at);
+  const row = (node: NodeView) => {
+    const cells = new Map(node.cells.map((cell) => [cell.index, cell]));
+    const content = (index: number) => {
+      const cell = cells.get(index);
+      if (cell !== undefined) return cellButton(node.name, cell, chosen, select);
+      return index < node.first
+        ? html`<span class="folded" title="in the snapshot">•</span>`
+        : null;
+    };
+    const leads = isLeading(node) ? html`<span class="crown"> leads</span>` : null;
+    const folded = node.first > first || node.first === 1
+      ? null
+      : html`<span class="crown" title="in the snapshot"> • 1–${node.first - 1}</span>`;
+    return html`
+      <tr key=${node.name} class=${node.state}>
+        <th scope="row">${node.name}${leads}${folded}</th>
+        ${columns.map((index) => html`<td key=${index}>${content(index)}</td>`)}
+      </tr>
+    `;
+  };
   return html`
     <div class="logs" role="region" aria-label="Logs" tabindex="0">
       <table>
@@ -46,30 +63,7 @@ function table(
           ${columns.map((index) => html`<th key=${index} scope="col">${index}</th>`)}
         </tr>
         </thead>
-        <tbody>${nodes.map((node) => {
-          const cells = new Map(node.cells.map((cell) => [cell.index, cell]));
-          return html`
-            <tr key=${node.name} class=${node.state}>
-              <th scope="row">${node.name}${node.state === "running" && node.role === "leader"
-                ? html`<span class="crown"> leads</span>`
-                : null}${node.first > first || node.first === 1
-                ? null
-                : html`<span class="crown" title="in the snapshot"> • 1–${
-                  node.first - 1
-                }</span>`}</th>
-              ${columns.map((index) => {
-                const cell = cells.get(index);
-                return html`<td key=${index}>${
-                  cell !== undefined
-                    ? cellButton(node.name, cell, chosen, select)
-                    : index < node.first
-                    ? html`<span class="folded" title="in the snapshot">•</span>`
-                    : null
-                }</td>`;
-              })}
-            </tr>
-          `;
-        })}</tbody>
+        <tbody>${nodes.map(row)}</tbody>
       </table>
     </div>
     <p class="marks">${columns.length === 0
@@ -87,10 +81,9 @@ function cellButton(
   const selected = chosen === `${node}/${index}`;
   const shown = kind === "noop" ? "–" : text;
   const about = `${shown} ${term}: entry ${index} of ${node}, term ${term}, ${STATES[state]}`;
+  const classes = `cell ${termClass(term)} ${state} ${kind} ${selected ? "selected" : ""}`;
   return html`
-    <button type="button" class=${`cell ${termClass(term)} ${state} ${kind} ${
-      selected ? "selected" : ""
-    }`}
+    <button type="button" class=${classes}
       aria-label=${about} title=${about} aria-pressed=${selected}
       onClick=${() => select({ kind: "cell", node, index })}>
       <span class="what">${shown}</span>${" "}

@@ -1,9 +1,8 @@
 /** Starts the page. */
 
-import { render } from "./preact.ts";
+import { html, render } from "./preact.ts";
 import { App } from "./app.ts";
 import { browser } from "./browser.ts";
-import { html } from "./html.ts";
 import { RecordingApp } from "./recording_app.ts";
 
 const recorded = browser.document.getElementById("recording");

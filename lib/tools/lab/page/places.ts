@@ -1,6 +1,6 @@
 /** Where nodes are drawn: on a ring, and the parts of a cut network apart from each other. */
 
-import { FIELD, onRing, type Place, placeOf } from "./shapes.ts";
+import { between, FIELD, onRing, type Place, placeOf } from "./shapes.ts";
 
 /** Room between two parts, in places of nodes, and how many places the ring has at most. */
 const GAP = 1.4;
@@ -84,10 +84,7 @@ export class Drift {
       const from = this.at(name, targets);
       if (atOnce || Math.hypot(to.x - from.x, to.y - from.y) < 0.5) return [name, to];
       isLeft = true;
-      return [name, {
-        x: from.x + (to.x - from.x) * EASE,
-        y: from.y + (to.y - from.y) * EASE,
-      }];
+      return [name, between(from, to, EASE)];
     }));
     return isLeft;
   }

@@ -6,31 +6,32 @@ import type { Link } from "../engine/link.ts";
 import { DEFAULT_PLAN, type RunPlan } from "../engine/run_plan.ts";
 import type { Flight } from "../engine/observer.ts";
 import { Session } from "../engine/session.ts";
-import { type NodeView, Viewer } from "../engine/view.ts";
+import { type NodeView, nodeViews } from "../engine/view.ts";
 import type { Why } from "../engine/why.ts";
 
 export type Selection =
   | { readonly kind: "node"; readonly node: string }
   | { readonly kind: "link"; readonly from: string; readonly to: string }
   | { readonly kind: "cell"; readonly node: string; readonly index: number }
-  /** A message or an event: it is over soon, so its words are kept. */
-  | { readonly kind: "note"; readonly title: string; readonly why: Why | null };
+  | Note;
+
+/** A message or an event: it is over soon, so its words are kept. */
+type Note = { readonly kind: "note"; readonly title: string; readonly why: Why | null };
 
 /** One run on the page, or the second of two side by side. */
 export interface Track {
   readonly session: Session;
-  readonly viewer: Viewer;
   nodes: NodeView[];
 }
 
 /** Slowest and quickest pace, as virtual time per real time. */
 export const SPEEDS = [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100] as const;
 /** Longest real time that one frame counts, so that a hidden page does not leap. */
-const LONGEST_FRAME_MS = 100;
+export const LONGEST_FRAME_MS = 100;
 /** A lesson begins when its nodes run, so that their timers can be compared. */
 const LESSON_BEGINS_MS = 250;
 /** Entries that are shown of each log. */
-const SHOWN_ENTRIES = 24;
+export const SHOWN_ENTRIES = 24;
 
 export class Player {
   /** The run, and beside it the same run with a mistake where a lesson compares the two. */
@@ -111,10 +112,8 @@ export class Player {
     const number = this.seeks += 1;
     await this.exclusively(async () => {
       if (number !== this.seeks) return;
-      if (atMs < this.nowMs) {
-        const { plan } = this.link;
-        await this.replay(plan, atMs);
-      } else await this.advanceAll(atMs, false);
+      if (atMs < this.nowMs) await this.replay(this.link.plan, atMs);
+      else await this.advanceAll(atMs);
     });
   }
 
@@ -122,7 +121,7 @@ export class Player {
     this.playing = false;
     await this.exclusively(async () => {
       await this.track.session.step();
-      await this.follow();
+      await this.advanceAll(this.nowMs);
     });
   }
 
@@ -130,7 +129,7 @@ export class Player {
     this.playing = false;
     await this.exclusively(async () => {
       await this.track.session.stepMessage();
-      await this.follow();
+      await this.advanceAll(this.nowMs);
       const { newest } = this.track.session.observer;
       if (newest !== null) this.selection = noteOf(newest);
     });
@@ -166,25 +165,17 @@ export class Player {
 
   private async replay(plan: RunPlan, atMs: number): Promise<void> {
     const lesson = plan.lesson === null ? null : LESSONS[plan.lesson];
-    const beside = lesson === null || lesson?.mistake === undefined || plan.mistake !== null
-      ? []
-      : [{ ...plan, mistake: lesson.mistake }];
-    this.tracks = [plan, ...beside].map((plan) => {
-      const session = new Session(plan);
-      return { session, viewer: new Viewer(session), nodes: [] };
-    });
-    await this.advanceAll(Math.max(atMs, lesson === null ? 0 : LESSON_BEGINS_MS), false);
+    const mistake = plan.mistake === null ? lesson?.mistake : undefined;
+    const plans = mistake === undefined ? [plan] : [plan, { ...plan, mistake }];
+    this.tracks = plans.map((plan) => ({ session: new Session(plan), nodes: [] }));
+    await this.advanceAll(Math.max(atMs, lesson === null ? 0 : LESSON_BEGINS_MS));
     const { ending, stage } = this.track.session;
     const broken = stage.cluster.groups.findIndex(({ name }) => name === ending?.group);
     if (broken !== -1) this.group = broken;
   }
 
-  /** The run beside the first one comes to the same moment. */
-  private async follow(): Promise<void> {
-    await this.advanceAll(this.nowMs, false);
-  }
-
-  private async advanceAll(untilMs: number, stopAtChapter: boolean): Promise<void> {
+  /** The run beside the first one comes to the same moment as that. */
+  private async advanceAll(untilMs: number, stopAtChapter = false): Promise<void> {
     const [first, ...others] = this.tracks;
     const { chapter } = first.session;
     const stop = () => first.session.chapter !== chapter;
@@ -217,7 +208,7 @@ export class Player {
     } finally {
       this.present = null;
       for (const track of this.tracks) {
-        track.nodes = track.viewer.nodes(this.group, SHOWN_ENTRIES);
+        track.nodes = nodeViews(track.session, this.group, SHOWN_ENTRIES);
       }
       this.reachedMs = Math.max(this.reachedMs, this.nowMs);
       this.changed();
@@ -226,9 +217,7 @@ export class Player {
 }
 
 /** A message as what is selected, with its lost way where it has one. */
-export function noteOf(
-  { from, to, title, why, fault }: Flight,
-): Extract<Selection, { kind: "note" }> {
+export function noteOf({ from, to, title, why, fault }: Flight): Note {
   const lost = fault === null ? "" : ` (lost: ${fault})`;
   return { kind: "note", title: `${from} to ${to}: ${title}${lost}`, why };
 }

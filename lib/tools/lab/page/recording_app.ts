@@ -1,6 +1,6 @@
 /** Shows a recording: the same drawings as the lab, without anything to change. */
 
-import { Component, type ComponentChildren } from "./preact.ts";
+import { Component, type ComponentChildren, html } from "./preact.ts";
 import { type Failure, failureOf } from "../../failure/failure.ts";
 import type { Recording } from "../../failure/recording.ts";
 import { failureHtml } from "../../failure/view.ts";
@@ -14,20 +14,12 @@ import {
 import { browser } from "./browser.ts";
 import { Transport } from "./controls.ts";
 import { Feed } from "./feed.ts";
-import { html } from "./html.ts";
 import { Logs } from "./logs.ts";
-import type { Selection } from "./player.ts";
+import { LONGEST_FRAME_MS, type Selection, SHOWN_ENTRIES } from "./player.ts";
 import { Ring } from "./ring.ts";
 
-/** Entries that are shown of each log. */
-const SHOWN_ENTRIES = 24;
-const LONGEST_FRAME_MS = 100;
-
 export class RecordingApp extends Component<{ readonly recording: Recording }> {
-  private readonly recording = {
-    ...this.props.recording,
-    votes: votesIn(this.props.recording),
-  };
+  private readonly recording = { ...this.props.recording, votes: votesIn(this.props.recording) };
   private readonly failure: Failure = failureOf(this.recording);
   private nowMs = this.failure.step.atMs;
   private playing = false;
@@ -103,7 +95,7 @@ export class RecordingApp extends Component<{ readonly recording: Recording }> {
       <${Transport} player=${{ playing, speed, nowMs, reachedMs: recording.endMs }} toggle=${toggle}
         step=${() => this.next(moments)} setSpeed=${setSpeed}
         stepMessage=${() => this.next(recording.calls.map(({ sentMs }) => sentMs))}
-        seek=${(atMs: number) => this.show(atMs)} restart=${() => this.show(0)} />
+        seek=${(atMs: number) => this.show(atMs)} />
     `;
   }
 }

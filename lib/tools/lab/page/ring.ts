@@ -1,12 +1,10 @@
 /** The nodes on a ring, the links between them and the messages on their way. */
 
-import { Component, type ComponentChildren, type VNode } from "./preact.ts";
+import { Component, type ComponentChildren, html, type VNode } from "./preact.ts";
 import type { Flight } from "../engine/observer.ts";
 import type { NodeView, TallyView } from "../engine/view.ts";
-import type { KeyInput, PointerInput } from "./browser.ts";
-import { html } from "./html.ts";
+import { browser, type KeyInput, type PointerInput } from "./browser.ts";
 import { noteOf, type Selection } from "./player.ts";
-import { browser } from "./browser.ts";
 import { Drift, placesOf } from "./places.ts";
 import { between, FIELD, NODE_RADIUS, outline, type Place, termClass } from "./shapes.ts";
 
@@ -78,9 +76,8 @@ export class Ring extends Component<RingProps, { drag: Drag | null }> {
     const hint = act === null ? "" : " Drag from one to another to cut their link.";
     const label = `${nodes.length} nodes.${hint}`;
     return html`
-      <svg class=${pick
-        ? "ring picking"
-        : "ring"} viewBox="0 0 ${FIELD} ${FIELD}" role="group" aria-label=${label}
+      <svg class=${pick ? "ring picking" : "ring"} viewBox="0 0 ${FIELD} ${FIELD}" role="group"
+        aria-label=${label}
         onPointerMove=${this.moved} onPointerUp=${this.released} onPointerLeave=${this.left}>
         ${this.links(nodes)}
         ${drag === null ? null : this.rubber(drag)}
@@ -149,8 +146,7 @@ export class Ring extends Component<RingProps, { drag: Drag | null }> {
     };
     return html`
       <g key=${name} class=${classes} transform=${`translate(${x} ${y})`} tabindex="0" role="button"
-        aria-pressed=${selected}
-        onPointerDown=${pressed} onKeyDown=${key}>
+        aria-pressed=${selected} onPointerDown=${pressed} onKeyDown=${key}>
         <circle class="body" r=${NODE_RADIUS} />
         <circle class="track" r=${NODE_RADIUS + 6} />
         ${timer === null ? null : arc(NODE_RADIUS + 6, timer.left)}
@@ -188,9 +184,7 @@ export class Ring extends Component<RingProps, { drag: Drag | null }> {
     if (drag !== null) this.setState({ drag: { ...drag, at: pointIn(event) } });
   };
 
-  private readonly left = (): void => {
-    this.setState({ drag: null });
-  };
+  private readonly left = (): void => this.setState({ drag: null });
 
   /** On the node where it began it was a click; on another one it changes their link. */
   private readonly released = (event: PointerInput): void => {

@@ -1,4 +1,4 @@
-import { type Lesson, newLeader } from "../director.ts";
+import { after, type Lesson, newLeader } from "../director.ts";
 
 export const election: Lesson = {
   title: "Electing a leader",
@@ -8,14 +8,13 @@ export const election: Lesson = {
   chapters: [
     {
       title: "No leader yet",
-      text: () =>
-        "Five nodes have just started. The ring around each node is its election timer. Every " +
-        "timer has another length, drawn at random. A node whose timer runs out asks the others " +
-        "for their votes.",
+      text: "Five nodes have just started. The ring around each node is its election timer. " +
+        "Every timer has another length, drawn at random. A node whose timer runs out asks the " +
+        "others for their votes.",
       question: {
         ask: "Which node will lead?",
         none: "None of them",
-        right: (scene) => scene.actor("first"),
+        right: "first",
         because:
           "Its timer ran out first. So it asked before any other, and a node votes once in a term.",
       },
@@ -23,35 +22,21 @@ export const election: Lesson = {
     },
     {
       title: "A leader, and its heartbeats",
-      text: (scene) =>
-        `${scene.actor("first")} has votes from a majority and leads. Its heartbeats restart the ` +
-        "timers of the others before any of them runs out. Now the leader will lose its power.",
+      text: "{first} has votes from a majority and leads. Its heartbeats restart the timers of " +
+        "the others before any of them runs out. Now the leader will lose its power.",
       question: {
         ask: "When do the others notice?",
-        options: [
-          "At once",
-          "When the first of their timers runs out",
-          "When a client complains",
-        ],
+        options: ["At once", "When the first of their timers runs out", "When a client complains"],
         right: 1,
         because:
           "A dead machine says nothing. Only its silence can be noticed, and that takes time.",
       },
-      cues: [
-        {
-          when: ({ passedMs }) => passedMs > 400,
-          act: (scene) => [`power ${scene.actor("first")}`],
-        },
-        newLeader("second"),
-      ],
+      cues: [after(400, ["power {first}"]), newLeader("second")],
     },
     {
       title: "A new term",
-      text: (scene) =>
-        `${
-          scene.actor("second")
-        } leads the next term. Terms never go back, so the two leaders can ` +
-        `be distinguished. ${scene.actor("first")} starts again now.`,
+      text: "{second} leads the next term. Terms never go back, so the two leaders can be " +
+        "distinguished. {first} starts again now.",
       question: {
         ask: "What will the old leader do when it is back?",
         options: ["Follow the new leader", "Lead again", "Ask for a new election"],
@@ -60,10 +45,7 @@ export const election: Lesson = {
           "The heartbeat that it receives has a higher term than its own. A higher term wins.",
       },
       cues: [
-        {
-          when: ({ passedMs }) => passedMs > 300,
-          act: (scene) => [`start ${scene.actor("first")}`],
-        },
+        after(300, ["start {first}"]),
         {
           when: (scene) =>
             scene.status(scene.actor("first"))?.leader != null && scene.passedMs > 600,
@@ -72,9 +54,8 @@ export const election: Lesson = {
     },
     {
       title: "That is an election",
-      text: () =>
-        "Click any node, message or log entry to see why it is there. Crash nodes, cut links and " +
-        "watch which node leads. With three of five nodes gone, none can.",
+      text: "Click any node, message or log entry to see why it is there. Crash nodes, cut links " +
+        "and watch which node leads. With three of five nodes gone, none can.",
       cues: [],
     },
   ],

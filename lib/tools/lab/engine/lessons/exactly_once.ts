@@ -1,4 +1,4 @@
-import { type Lesson, newLeader } from "../director.ts";
+import { type Lesson, newLeader, onClientLine } from "../director.ts";
 
 export const exactlyOnce: Lesson = {
   title: "Exactly once",
@@ -9,9 +9,9 @@ export const exactlyOnce: Lesson = {
   chapters: [
     {
       title: "A lost answer",
-      text: () =>
-        "This cluster is a bank. The client will pay 5.00 into the account of alice. The leader " +
-        "stores the command, but its answer is lost. The second cluster does not remember requests.",
+      text: "This cluster is a bank. The client will pay 5.00 into the account of alice. The " +
+        "leader stores the command, but its answer is lost. The second cluster does not remember " +
+        "requests.",
       question: {
         ask: "What should the client do when no answer comes?",
         options: [
@@ -23,21 +23,18 @@ export const exactlyOnce: Lesson = {
         because: "Only a repeat under the same id is recognised. A new request would pay in again.",
       },
       cues: [
-        newLeader("leader", (scene) => [`unheard ${scene.leader}`, "send deposit alice 5"]),
-        {
-          when: (scene) => scene.said("again"),
-          act: (scene) => [`heard ${scene.actor("leader")}`],
-        },
-        { when: (scene) => scene.said("5: alice"), act: () => ["send balance alice"] },
-        { when: (scene) => scene.said("balance alice: alice") },
+        newLeader("leader", ["unheard {leader}", "send deposit alice 5"]),
+        onClientLine("again", ["heard {leader}"]),
+        onClientLine("5: alice", ["send balance alice"]),
+        onClientLine("balance alice: alice"),
       ],
     },
     {
       title: "One effect",
-      text: () =>
-        "The log has the command twice. In the first cluster the repeat found its id among the " +
-        "answers and got the first answer again: alice has 5.00. In the second one she has 10.00. " +
-        "The ids are part of the replicated state and of its snapshots, so a new leader has them, too.",
+      text: "The log has the command twice. In the first cluster the repeat found its id among " +
+        "the answers and got the first answer again: alice has 5.00. In the second one she has " +
+        "10.00. The ids are part of the replicated state and of its snapshots, so a new leader " +
+        "has them, too.",
       cues: [],
     },
   ],

@@ -1,4 +1,4 @@
-import { type Lesson, newLeader } from "../director.ts";
+import { after, atOnce, type Lesson, newLeader, onClientLine } from "../director.ts";
 
 export const lease: Lesson = {
   title: "A lease and a pause",
@@ -9,49 +9,34 @@ export const lease: Lesson = {
   chapters: [
     {
       title: "Reads without messages",
-      text: () =>
-        "A leader with a lease answers reads alone: until the lease ends, no other leader can " +
-        "store anything. The second cluster trusts a lease without looking at the clock again. The " +
-        "leader will store x. Then its process stops, and its links are cut.",
+      text: "A leader with a lease answers reads alone: until the lease ends, no other leader " +
+        "can store anything. The second cluster trusts a lease without looking at the clock " +
+        "again. The leader will store x. Then its process stops, and its links are cut.",
       cues: [
-        newLeader("old", () => ["send x"]),
-        {
-          when: (scene) => scene.said("x: word"),
-          act: (scene) => [`pause ${scene.actor("old")}`, `isolate ${scene.actor("old")}`],
-        },
-        newLeader("new", (scene) => [`ask ${scene.leader} y`]),
-        { when: (scene) => scene.said("y: word") },
+        newLeader("old", ["send x"]),
+        onClientLine("x: word", ["pause {old}", "isolate {old}"]),
+        newLeader("new", ["ask {new} y"]),
+        onClientLine("y: word"),
       ],
     },
     {
       title: "The old leader wakes up",
-      text: (scene) =>
-        `${scene.actor("new")} leads now and has stored y. ${scene.actor("old")} goes on without ` +
-        "noticing that time has passed. The first thing that it finds is a client that reads.",
+      text: "{new} leads now and has stored y. {old} goes on without noticing that time has " +
+        "passed. The first thing that it finds is a client that reads.",
       question: {
         ask: "What may it answer?",
         options: ["x, which is all that it has", "Nothing: its lease is over"],
         right: 1,
         because: "y was stored before the read began, so an answer without y would be wrong.",
       },
-      cues: [
-        { when: () => true, act: (scene) => [`ask ${scene.actor("old")} read`] },
-        {
-          when: ({ passedMs }) => passedMs > 120,
-          act: (scene) => [`resume ${scene.actor("old")}`],
-        },
-        { when: ({ passedMs }) => passedMs > 400 },
-      ],
+      cues: [atOnce(["ask {old} read"]), after(120, ["resume {old}"]), after(400)],
     },
     {
       title: "Look at the clock, then answer",
-      text: (scene) =>
-        "In the second cluster the client has read x alone: an answer that is no longer true. The " +
-        "real core compares its lease with the clock at the moment of the answer. " +
-        `${
-          scene.actor("old")
-        } had to ask a majority, which it cannot reach, and the client goes on ` +
-        "to another node.",
+      text: "In the second cluster the client has read x alone: an answer that is no longer " +
+        "true. The real core compares its lease with the clock at the moment of the answer. " +
+        "{old} had to ask a majority, which it cannot reach, and the client goes on to another " +
+        "node.",
       cues: [],
     },
   ],

@@ -1,4 +1,4 @@
-import { type Lesson, newLeader } from "../director.ts";
+import { atOnce, type Lesson, newLeader, onClientLine } from "../director.ts";
 
 export const logRepair: Lesson = {
   title: "Repairing logs",
@@ -9,46 +9,37 @@ export const logRepair: Lesson = {
   chapters: [
     {
       title: "Two ways to fall behind",
-      text: () =>
-        "Soon there will be a leader. One follower will then lose its power and miss entries. The " +
-        "leader itself will be cut off, and still take two commands that it can copy to no one.",
+      text: "Soon there will be a leader. One follower will then lose its power and miss " +
+        "entries. The leader itself will be cut off, and still take two commands that it can " +
+        "copy to no one.",
       cues: [
         newLeader("old", (scene) => {
           scene.cast.set("missing", scene.others("old")[0]);
           return ["send a"];
         }),
-        {
-          when: (scene) => scene.said("a: word"),
-          act: (scene) => [
-            `power ${scene.actor("missing")}`,
-            `isolate ${scene.actor("old")}`,
-            `ask ${scene.actor("old")} wrong1`,
-            `ask ${scene.actor("old")} wrong2`,
-          ],
-        },
-        newLeader("new", () => ["send b", "send c"]),
-        { when: (scene) => scene.said("c: word") },
+        onClientLine("a: word", [
+          "power {missing}",
+          "isolate {old}",
+          "ask {old} wrong1",
+          "ask {old} wrong2",
+        ]),
+        newLeader("new", ["send b", "send c"]),
+        onClientLine("c: word"),
       ],
     },
     {
       title: "Three kinds of logs",
-      text: (scene) =>
-        `${
-          scene.actor("new")
-        } leads and has committed b and c with two others. Compare the logs. ` +
-        `Now ${scene.actor("missing")} starts again, and ${scene.actor("old")} is reachable again.`,
+      text: "{new} leads and has committed b and c with two others. Compare the logs. Now " +
+        "{missing} starts again, and {old} is reachable again.",
       question: {
         ask: "Which node will lose entries?",
         none: "None of them",
-        right: (scene) => scene.actor("old"),
+        right: "old",
         because: "It had taken two commands that it could copy to no one. They were never " +
           "committed, and no client got an answer that they succeeded.",
       },
       cues: [
-        {
-          when: () => true,
-          act: (scene) => [`rejoin ${scene.actor("old")}`, `start ${scene.actor("missing")}`],
-        },
+        atOnce(["rejoin {old}", "start {missing}"]),
         {
           when: (scene) => {
             const ends = scene.nodes.map((name) => scene.status(name)?.commit ?? 0);
@@ -59,9 +50,8 @@ export const logRepair: Lesson = {
     },
     {
       title: "Equal again",
-      text: (scene) =>
-        `${scene.actor("new")} looked for the last place where each log agreed with its own, and ` +
-        "sent everything after it. A leader never changes its own log. Click an entry to see which " +
+      text: "{new} looked for the last place where each log agreed with its own, and sent " +
+        "everything after it. A leader never changes its own log. Click an entry to see which " +
         "disks have it.",
       cues: [],
     },

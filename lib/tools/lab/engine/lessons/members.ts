@@ -8,10 +8,9 @@ export const members: Lesson = {
   chapters: [
     {
       title: "Not all at once",
-      text: () =>
-        "The cluster shall shrink to n1, n2 and n3. The nodes cannot all switch at the same moment. " +
-        "If each switched alone, three of the old five and two of the new three could elect a " +
-        "leader each.",
+      text: "The cluster shall shrink to n1, n2 and n3. The nodes cannot all switch at the same " +
+        "moment. If each switched alone, three of the old five and two of the new three could " +
+        "elect a leader each.",
       question: {
         ask: "Whose agreement counts during the change?",
         options: [
@@ -23,7 +22,7 @@ export const members: Lesson = {
         because: "Then neither side can decide anything without the other.",
       },
       cues: [
-        { when: ({ leader }) => leader !== null, act: () => ["members n1 n2 n3"] },
+        { when: ({ leader }) => leader !== null, act: ["members n1 n2 n3"] },
         {
           when: (scene) =>
             scene.nodes.some((name) => (scene.status(name)?.membership.outgoing.length ?? 0) > 0),
@@ -32,10 +31,9 @@ export const members: Lesson = {
     },
     {
       title: "Two majorities",
-      text: () =>
-        "The new entry names the old members and the new ones. It counts from the moment it is in a " +
-        "log, committed or not. A leader that is not among the new members goes on until the " +
-        "change is done.",
+      text: "The new entry names the old members and the new ones. It counts from the moment it " +
+        "is in a log, committed or not. A leader that is not among the new members goes on until " +
+        "the change is done.",
       cues: [
         {
           when: (scene) => {
@@ -49,11 +47,9 @@ export const members: Lesson = {
     {
       title: "Three members",
       text: (scene) =>
-        `${
-          scene.leader ?? "The leader"
-        } leads three members. Two of them are a majority now. The ` +
-        "other nodes receive nothing more and may be switched off. Crash one member and send a " +
-        "command: it still works.",
+        `${scene.leader ?? "The leader"} leads three members. Two of them are a majority now. ` +
+        "The other nodes receive nothing more and may be switched off. Crash one member and send " +
+        "a command: it still works.",
       cues: [],
     },
   ],

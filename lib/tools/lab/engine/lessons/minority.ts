@@ -1,4 +1,4 @@
-import { type Lesson, newLeader } from "../director.ts";
+import { atOnce, type Lesson, newLeader, onClientLine } from "../director.ts";
 
 export const minority: Lesson = {
   title: "A leader in a minority",
@@ -8,9 +8,8 @@ export const minority: Lesson = {
   chapters: [
     {
       title: "The network will split",
-      text: () =>
-        "There will be a leader. Then the network splits, two nodes here and three there, and the " +
-        "leader is one of the two. A client that still reaches the old leader sends it x.",
+      text: "There will be a leader. Then the network splits, two nodes here and three there, " +
+        "and the leader is one of the two. A client that still reaches the old leader sends it x.",
       question: {
         ask: "What does the client hear from the old leader?",
         options: ["Nothing, for x cannot be committed there", "x is stored", "x is stored for now"],
@@ -25,17 +24,16 @@ export const minority: Lesson = {
           const cuts = here.flatMap((from) =>
             scene.others("old", "friend").map((to) => `cut ${from} ${to}`)
           );
-          return [...cuts, `ask ${scene.actor("old")} x`];
+          return [...cuts, "ask {old} x"];
         }),
-        newLeader("new", (scene) => [`ask ${scene.leader} y`]),
-        { when: (scene) => scene.said("y: word") },
+        newLeader("new", ["ask {new} y"]),
+        onClientLine("y: word"),
       ],
     },
     {
       title: "Three go on",
-      text: (scene) =>
-        `${scene.actor("new")} leads the larger side, and y is stored. ${scene.actor("old")} has ` +
-        "heard no majority for an election timeout and no longer leads. Now the network heals.",
+      text: "{new} leads the larger side, and y is stored. {old} has heard no majority for an " +
+        "election timeout and no longer leads. Now the network heals.",
       question: {
         ask: "What becomes of x?",
         options: [
@@ -47,7 +45,7 @@ export const minority: Lesson = {
         because: "The new leader's log decides. The client never got an answer that x is stored.",
       },
       cues: [
-        { when: () => true, act: (scene) => scene.nodes.map((name) => `rejoin ${name}`) },
+        atOnce((scene) => scene.nodes.map((name) => `rejoin ${name}`)),
         {
           when: (scene) => {
             const end = scene.status(scene.actor("new"))?.commit;
@@ -59,8 +57,7 @@ export const minority: Lesson = {
     },
     {
       title: "One history",
-      text: () =>
-        "All logs are equal, and y is in all of them. At no moment could both sides store " +
+      text: "All logs are equal, and y is in all of them. At no moment could both sides store " +
         "something: two majorities of the same five nodes always share one.",
       cues: [],
     },

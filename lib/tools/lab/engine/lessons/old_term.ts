@@ -1,4 +1,4 @@
-import type { Lesson, Scene } from "../director.ts";
+import { after, atOnce, type Lesson, type Scene } from "../director.ts";
 
 /** The one of some actors that leads, or undefined. */
 function leading(scene: Scene, ...parts: readonly string[]): string | undefined {
@@ -26,10 +26,9 @@ export const oldTerm: Lesson = {
   chapters: [
     {
       title: "An entry on two disks",
-      text: () =>
-        "This is figure 8 of the paper, on two clusters at once. The first one runs the real core. " +
-        "The second one counts copies of old entries. To begin with, a leader copies x to one " +
-        "follower only, and loses its power.",
+      text: "This is figure 8 of the paper, on two clusters at once. The first one runs the real " +
+        "core. The second one counts copies of old entries. To begin with, a leader copies x to " +
+        "one follower only, and loses its power.",
       cues: [
         {
           when: (scene) => scene.nodes.every((name) => scene.status(name)?.commit === 1),
@@ -38,87 +37,67 @@ export const oldTerm: Lesson = {
             ["s2", "s3", "s4", "s5"].forEach((part, at) => {
               scene.cast.set(part, scene.others("s1")[at]);
             });
-            return [
-              ...["s3", "s4", "s5"].map((part) => `cut ${scene.actor("s1")} ${scene.actor(part)}`),
-              `ask ${scene.actor("s1")} x`,
-            ];
+            return ["cut {s1} {s3}", "cut {s1} {s4}", "cut {s1} {s5}", "ask {s1} x"];
           },
         },
-        {
-          when: (scene) => lastIndex(scene, "s2") >= 2,
-          act: (scene) => [`power ${scene.actor("s1")}`, `isolate ${scene.actor("s2")}`],
-        },
+        { when: (scene) => lastIndex(scene, "s2") >= 2, act: ["power {s1}", "isolate {s2}"] },
       ],
     },
     {
       title: "Another leader, another entry",
-      text: (scene) =>
-        `x is on the disks of ${scene.actor("s1")}, which is down, and of ${scene.actor("s2")}, ` +
-        "which is cut off. The other three will elect one of themselves. It writes its own first " +
-        "entry at the same place as x, and loses its power before it can copy it.",
+      text: "x is on the disks of {s1}, which is down, and of {s2}, which is cut off. The other " +
+        "three will elect one of themselves. It writes its own first entry at the same place as " +
+        "x, and loses its power before it can copy it.",
       cues: [
         {
           when: (scene) => leading(scene, "s3", "s4", "s5") !== undefined,
           act: (scene) => {
             swap(scene, leading(scene, "s3", "s4", "s5")!, "s5");
-            return [`isolate ${scene.actor("s5")}`];
+            return ["isolate {s5}"];
           },
         },
         {
           when: (scene) => lastIndex(scene, "s5") >= 2,
-          act: (scene) => [
-            `power ${scene.actor("s5")}`,
-            `start ${scene.actor("s1")}`,
-            `rejoin ${scene.actor("s1")}`,
-            `rejoin ${scene.actor("s2")}`,
-            `cut ${scene.actor("s1")} ${scene.actor("s4")}`,
-            `cut ${scene.actor("s2")} ${scene.actor("s4")}`,
+          act: [
+            "power {s5}",
+            "start {s1}",
+            "rejoin {s1}",
+            "rejoin {s2}",
+            "cut {s1} {s4}",
+            "cut {s2} {s4}",
           ],
         },
         {
           when: (scene) => leading(scene, "s1", "s2") !== undefined && lastIndex(scene, "s3") >= 2,
           act: (scene) => {
             swap(scene, leading(scene, "s1", "s2")!, "s1");
-            return [`mute ${scene.actor("s1")} ${scene.actor("s3")}`];
+            return ["mute {s1} {s3}"];
           },
         },
         // The answer of S3 arrives: a majority has x.
-        { when: ({ passedMs }) => passedMs > 100 },
+        after(100),
       ],
     },
     {
       title: "Three of five disks have x",
-      text: (scene) =>
-        `${scene.actor("s1")} leads now and has copied x to ${scene.actor("s3")}. Three of five ` +
-        "disks have x, an entry of an earlier term. Compare x in the two clusters.",
+      text: "{s1} leads now and has copied x to {s3}. Three of five disks have x, an entry of an " +
+        "earlier term. Compare x in the two clusters.",
       question: {
         ask: "Which node can still remove x?",
         none: "None, x is committed",
-        right: (scene) => scene.actor("s5"),
+        right: "s5",
         because: "Its last entry has a higher term than x, so a majority votes for it. Only a " +
           "committed entry of the leader's own term rules that out.",
       },
       cues: [
-        {
-          when: () => true,
-          act: (scene) => [
-            `power ${scene.actor("s1")}`,
-            `isolate ${scene.actor("s2")}`,
-            `start ${scene.actor("s5")}`,
-            `rejoin ${scene.actor("s5")}`,
-            `cut ${scene.actor("s5")} ${scene.actor("s2")}`,
-          ],
-        },
+        atOnce(["power {s1}", "isolate {s2}", "start {s5}", "rejoin {s5}", "cut {s5} {s2}"]),
         { when: (scene) => scene.leader === scene.actor("s5") && scene.passedMs > 300 },
       ],
     },
     {
       title: "x is gone",
-      text: (scene) =>
-        `${
-          scene.actor("s5")
-        } won and replaced x. In the first cluster that is harmless: no client ` +
-        "got the answer that x is stored. In the second one x was called committed and carried out, and " +
+      text: "{s5} won and replaced x. In the first cluster that is harmless: no client got the " +
+        "answer that x is stored. In the second one x was called committed and carried out, and " +
         "then another leader lacked it. The simulator stopped that run at the broken promise.",
       cues: [],
     },

@@ -13,9 +13,8 @@ export const snapshot: Lesson = {
   chapters: [
     {
       title: "A log cannot grow without end",
-      text: () =>
-        "Each node stores its state from time to time and drops the entries that led to it. One " +
-        "follower will be down while many commands arrive.",
+      text: "Each node stores its state from time to time and drops the entries that led to it. " +
+        "One follower will be down while many commands arrive.",
       question: {
         ask: "The follower returns and asks for entry 3, which the leader has dropped. What now?",
         options: [
@@ -31,7 +30,7 @@ export const snapshot: Lesson = {
           when: ({ leader }) => leader !== null,
           act: (scene) => {
             scene.cast.set("late", scene.others()[scene.leader === "n3" ? 1 : 2]);
-            return [`power ${scene.actor("late")}`, "burst 12"];
+            return ["power {late}", "burst 12"];
           },
         },
         // One burst after the other, until the leader has dropped the beginning of its log.
@@ -39,10 +38,7 @@ export const snapshot: Lesson = {
           when: (scene) => scene.passedMs > 300 || firstOfLeader(scene) > 20,
           act: (scene) => firstOfLeader(scene) > 20 ? [] : ["burst 12"],
         })),
-        {
-          when: (scene) => firstOfLeader(scene) > 20,
-          act: (scene) => [`start ${scene.actor("late")}`],
-        },
+        { when: (scene) => firstOfLeader(scene) > 20, act: ["start {late}"] },
         {
           when: (scene) => {
             const [late, leader] = [scene.actor("late"), scene.leader ?? ""].map(scene.status);
@@ -54,7 +50,7 @@ export const snapshot: Lesson = {
     {
       title: "State instead of history",
       text: (scene) =>
-        `${scene.actor("late")} has a snapshot in place of entries 1 to ${
+        `{late} has a snapshot in place of entries 1 to ${
           (scene.status(scene.actor("late"))?.firstIndex ?? 1) - 1
         }, and the entries after it. ` +
         "The file is complete and synced before it counts, so a crash in the middle costs nothing " +

@@ -1,4 +1,4 @@
-import type { Cue, Lesson, Scene } from "../director.ts";
+import { after, atOnce, type Cue, type Lesson, type Scene } from "../director.ts";
 
 /** The voters that a candidate does not reach: each gets one vote beside its own. */
 const LOST: Readonly<Record<string, readonly string[]>> = { n1: ["n2", "n4"], n2: ["n1", "n3"] };
@@ -17,17 +17,17 @@ export const splitVote: Lesson = {
   chapters: [
     {
       title: "Two timers run out together",
-      text: () =>
-        "Four nodes, so a majority is three. The election timers of n1 and n2 will run out at the " +
-        "same moment. Each votes for itself and asks the others. Some requests will be lost.",
+      text: "Four nodes, so a majority is three. The election timers of n1 and n2 will run out " +
+        "at the same moment. Each votes for itself and asks the others. Some requests will be " +
+        "lost.",
       question: {
         ask: "n1 gets the vote of n3, and n2 gets the vote of n4. Who leads?",
         none: "No node",
-        right: () => null,
+        right: null,
         because: "Each has two of four votes. A term may end without a leader, but never with two.",
       },
       cues: [
-        { when: ({ passedMs }) => passedMs > 500, act: () => ["timeout n1", "timeout n2"] },
+        after(500, ["timeout n1", "timeout n2"]),
         // The requests of a candidate leave when its own vote is on the disk, so there is time.
         ...Array.from({ length: 2 }, (): Cue => ({
           when: (scene) => newCandidate(scene) !== null,
@@ -45,9 +45,8 @@ export const splitVote: Lesson = {
     },
     {
       title: "Two votes each",
-      text: () =>
-        "n1 and n2 have two votes each, and a vote is given once in a term. The links work again " +
-        "from now on.",
+      text: "n1 and n2 have two votes each, and a vote is given once in a term. The links work " +
+        "again from now on.",
       question: {
         ask: "What ends the deadlock?",
         options: [
@@ -59,10 +58,7 @@ export const splitVote: Lesson = {
         because: "Every wait is drawn again. Soon one node asks long enough before the others do.",
       },
       cues: [
-        {
-          when: () => true,
-          act: (scene) => scene.nodes.map((name) => `rejoin ${name}`),
-        },
+        atOnce((scene) => scene.nodes.map((name) => `rejoin ${name}`)),
         {
           when: ({ leader }) => leader !== null,
           act: (scene) => {
@@ -75,11 +71,9 @@ export const splitVote: Lesson = {
     {
       title: "A later term decides",
       text: (scene) =>
-        `${scene.actor("leader")} leads term ${
-          scene.status(scene.actor("leader"))?.term
-        }. Random ` +
-        "timeouts are all that Raft needs against split votes. Four nodes also survive no more " +
-        "failures than three do: clusters have odd sizes for that reason.",
+        `{leader} leads term ${scene.status(scene.actor("leader"))?.term}. Random timeouts are ` +
+        "all that Raft needs against split votes. Four nodes also survive no more failures than " +
+        "three do: clusters have odd sizes for that reason.",
       cues: [],
     },
   ],
