@@ -7,26 +7,26 @@
 import { unlessAborted } from "../../base/abort.ts";
 import { sleep } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { every } from "../../base/periodic.ts";
 import { Prng } from "../../base/prng.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { groupPositions } from "../../queue/client/group_offsets.ts";
 import { describeWork } from "../../queue/client/work_groups.ts";
 import { describeGroupMethod } from "../../queue/protocol/mod.ts";
-import { HistoryRecorder } from "../check/recorder.ts";
 import { lastText } from "../cli/lines.ts";
 import { type AppJudgement, judgeApp } from "./app_verdict.ts";
-import { Fleet, Ports } from "./fleet.ts";
+import { Fleet } from "./fleet.ts";
 import { QueueServers } from "./queue_servers.ts";
 
 export interface AppSettings {
-  /** For the shell. */
-  readonly command: string;
+  /** A command for the shell. */
+  readonly app: string;
   readonly seed: number;
   readonly orders: number;
   readonly basePort: number;
-  /** Kills end so long after the first: a program that commits seldom would never come through. */
-  readonly durationMs: number;
+  /** Kills end so many ms after the first: a program that commits seldom would never finish. */
+  readonly duration: number;
 }
 
 const TOPIC = "orders";
@@ -52,15 +52,14 @@ export async function breakApp(
   report: (line: string) => void,
   signal: AbortSignal,
 ): Promise<AppJudgement | null> {
-  const root = Deno.makeTempDirSync({ prefix: "trilog-chaos-app-" });
-  const fleet = await Fleet.prepare(root, new Ports(settings.basePort), []);
+  const fleet = await Fleet.prepare("app", settings.basePort, []);
   const trial = new Trial(settings, fleet, report);
   try {
     return await unlessAborted(trial.run(), signal);
   } finally {
     trial.stop();
     await fleet.close();
-    Deno.removeSync(root, { recursive: true });
+    Deno.removeSync(fleet.root, { recursive: true });
   }
 }
 
@@ -88,18 +87,12 @@ class Trial {
 
   async run(): Promise<AppJudgement> {
     const { fleet, random, settings: { orders } } = this;
-    const scene = { fleet, random: random.fork(), nodes: BROKERS };
-    const servers = await QueueServers.start({
-      ...scene,
-      history: new HistoryRecorder(systemClock),
-    });
+    const servers = await QueueServers.start({ fleet, random: random.fork(), nodes: BROKERS });
     try {
       await servers.createTopic(TOPIC, PARTITIONS);
       const producer = servers.client.producer();
-      const numbers = Array.from({ length: orders }, (_, at) => at + 1);
-      await Promise.all(
-        numbers.map((number) => producer.send(TOPIC, { value: `order ${number}` })),
-      );
+      const send = (at: number) => producer.send(TOPIC, { value: `order ${at + 1}` });
+      await Promise.all(Array.from({ length: orders }, (_, at) => send(at)));
       await producer.stop();
       this.report(`${orders} orders are in the topic ${TOPIC}`);
       void this.watchGroup(servers.client);
@@ -148,7 +141,7 @@ class Trial {
   /** One process of the program, to its end. */
   private async once(): Promise<{ readonly code: number; readonly errors: string }> {
     const process = this.process = new Deno.Command("sh", {
-      args: ["-c", this.settings.command],
+      args: ["-c", this.settings.app],
       env: this.environment(),
       stdin: "null",
       stdout: "piped",
@@ -157,13 +150,9 @@ class Trial {
       detached: true,
     }).spawn();
     const errors = lastText(process.stderr, SHOWN_CHARACTERS);
-    const watch = async () => {
-      while (this.process === process) {
-        await sleep(systemClock, PAUSE_MS);
-        if (this.isOver()) this.kill();
-      }
-    };
-    const watching = watch();
+    const watch = every(systemClock, PAUSE_MS, () => {
+      if (this.isOver()) this.kill();
+    });
     let rest = "";
     for await (const part of process.stdout.pipeThrough(new TextDecoderStream())) {
       const lines = (rest + part).split("\n");
@@ -172,7 +161,7 @@ class Trial {
     }
     const { code } = await process.status;
     this.process = null;
-    await watching;
+    watch.cancel();
     return { code, errors: (await errors).trim() };
   }
 
@@ -184,7 +173,7 @@ class Trial {
     const left = 1 - this.done.size / this.settings.orders;
     if (left <= SPARED_PART || !this.random.chance(KILLED_PERCENT / 100)) return;
     this.firstKillMs ??= this.lastMs;
-    const isLate = this.lastMs - this.firstKillMs > this.settings.durationMs;
+    const isLate = this.lastMs - this.firstKillMs > this.settings.duration;
     if (isLate || this.killed === this.process) return;
     this.killed = this.process;
     this.kills += 1;
@@ -193,10 +182,9 @@ class Trial {
   }
 
   private kill(): void {
-    const { process } = this;
-    if (process === null) return;
+    if (this.process === null) return;
     try {
-      Deno.kill(-process.pid, "SIGKILL");
+      Deno.kill(-this.process.pid, "SIGKILL");
     } catch {
       // It has ended in this very moment.
     }

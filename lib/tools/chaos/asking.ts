@@ -21,7 +21,7 @@ export interface Request {
   /** The answer of a success. */
   readonly answer: (answer: Answer) => Value;
   /** Codes of refusals that the model understands, and what is recorded for each. */
-  readonly refusals: Readonly<Record<string, (open: OpenOperation) => void>>;
+  readonly refusals?: Readonly<Record<string, (open: OpenOperation) => void>>;
 }
 
 const ABANDONED = 0.1;
@@ -42,27 +42,35 @@ export class Clients {
   ) {}
 
   /** One operation to its end; resolves with the name under which the same client asks next. */
-  async ask(
-    process: string,
-    terminal: Terminal,
-    request: Request,
-    mayAbandon = true,
-  ): Promise<string> {
+  async ask(process: string, terminal: Terminal, request: Request): Promise<string> {
+    const answer = await this.record(process, terminal, request, true);
+    if (!isUnknown(answer)) return process;
+    this.renamed += 1;
+    return `${process.replace(/\+.*/, "")}+${this.renamed}`;
+  }
+
+  /** Records one operation, and resolves with its last answer. */
+  private async record(process: string, terminal: Terminal, request: Request, mayAbandon: boolean) {
     const { f, key, value } = request;
     const open = this.history.invoke({ process, f, value, ...(key === undefined ? {} : { key }) });
     let answer = await terminal.ask(request.line);
-    if (isUnknown(answer) && mayAbandon && this.abandons()) {
-      return this.leave(process, open, answer.code);
-    }
-    for (let repeats = 0; isUnknown(answer); repeats += 1) {
-      if (repeats === MOST_REPEATS) return this.leave(process, open, answer.code);
+    const most = isUnknown(answer) && mayAbandon && this.abandons() ? 0 : MOST_REPEATS;
+    for (let repeats = 0; isUnknown(answer) && repeats < most; repeats += 1) {
       await sleep(systemClock, 100);
       const repeated = `${request.line} --request-id ${answer.requestId}`;
       answer = await this.random.pick(this.terminals).ask(repeated);
     }
-    if (answer.ok) open.ok(request.answer(answer));
-    else this.refuse(open, request, answer);
-    return process;
+    const { ok, code, message } = answer;
+    const refusal = request.refusals?.[code];
+    if (ok) open.ok(request.answer(answer));
+    else if (isUnknown(answer)) open.info(code);
+    else if (refusal !== undefined) refusal(open);
+    else if (code === "unavailable") open.fail(code);
+    else {
+      const state = `${code}: ${message}`;
+      throw new TrilogError("internal", `Cannot use answer to "${request.line}": ${state}`);
+    }
+    return answer;
   }
 
   /**
@@ -75,21 +83,10 @@ export class Clients {
     request: Request,
     patienceMs = DEMAND_MS,
   ): Promise<void> {
-    let answered = false;
-    const noting = <Given, Result>(run: (given: Given) => Result) => (given: Given) => {
-      answered = true;
-      return run(given);
-    };
-    const refusals = Object.entries(request.refusals).map(([code, run]) => [code, noting(run)]);
-    const noted: Request = {
-      ...request,
-      answer: noting(request.answer),
-      refusals: Object.fromEntries(refusals),
-    };
     const untilMs = systemClock.monotonicMs() + patienceMs;
     for (;;) {
-      await this.ask(process, terminal, noted, false);
-      if (answered) return;
+      const { ok, code } = await this.record(process, terminal, request, false);
+      if (ok || request.refusals?.[code] !== undefined) return;
       if (systemClock.monotonicMs() >= untilMs) break;
       await sleep(systemClock, 100);
     }
@@ -97,27 +94,10 @@ export class Clients {
     throw new TrilogError("unavailable", `Cannot go on: "${request.line}" was ${state}`);
   }
 
-  private refuse(
-    open: OpenOperation,
-    { line, refusals }: Request,
-    { code, message }: Answer,
-  ): void {
-    const known = refusals[code];
-    if (known !== undefined) known(open);
-    else if (code === "unavailable") open.fail(code);
-    else throw new TrilogError("internal", `Cannot use answer to "${line}": ${code}: ${message}`);
-  }
-
   private abandons(): boolean {
     if (this.abandoned >= MOST_ABANDONED || !this.random.chance(ABANDONED)) return false;
     this.abandoned += 1;
     return true;
-  }
-
-  private leave(process: string, open: OpenOperation, code: string): string {
-    open.info(code);
-    this.renamed += 1;
-    return `${process.replace(/\+.*/, "")}+${this.renamed}`;
   }
 }
 
@@ -133,7 +113,7 @@ export class Terminal {
   /** The longest that a client waited for an answer. */
   slowestMs = 0;
 
-  constructor(private readonly repl: Repl) {}
+  constructor(private readonly repl: Pick<Repl, "line">) {}
 
   async ask(line: string): Promise<Answer> {
     const startMs = systemClock.monotonicMs();

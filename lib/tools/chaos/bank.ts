@@ -8,7 +8,6 @@ import { TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
 import { formatCents } from "../../apps/bank/amounts.ts";
 import type { HistoryEvent } from "../check/history_event.ts";
-import type { OpenOperation } from "../check/recorder.ts";
 import { counted } from "../cli/units.ts";
 import type { Answer, Request } from "./asking.ts";
 import { GroupServers } from "./group_servers.ts";
@@ -70,33 +69,17 @@ const ALL_ACCOUNTS: Request = {
   f: "accounts",
   value: null,
   answer: ({ accounts }) =>
-    Object.fromEntries(
-      accounts.map(({ account, balance }: Answer) => [account, balance]),
-    ),
-  refusals: {},
+    Object.fromEntries(accounts.map(({ account, balance }: Answer) => [account, balance])),
 };
 
-function opening(account: string): Request {
-  const amount = formatCents(OPENING_CENTS);
-  return {
-    line: `deposit ${account} ${amount}`,
-    f: "deposit",
-    key: account,
-    value: amount,
-    answer: ({ balance }) => ({ balance }),
-    refusals: {},
-  };
+function opening(key: string): Request {
+  const value = formatCents(OPENING_CENTS);
+  const line = `deposit ${key} ${value}`;
+  return { line, f: "deposit", key, value, answer: ({ balance }) => ({ balance }) };
 }
 
-function balance(account: string): Request {
-  return {
-    line: `balance ${account}`,
-    f: "balance",
-    key: account,
-    value: null,
-    answer: ({ balance }) => balance,
-    refusals: {},
-  };
+function balance(key: string): Request {
+  return { line: `balance ${key}`, f: "balance", key, value: null, answer: (one) => one.balance };
 }
 
 function transfer(from: string, to: string, cents: number): Request {
@@ -106,7 +89,7 @@ function transfer(from: string, to: string, cents: number): Request {
     f: "transfer",
     value: { from, to, amount },
     answer: ({ fromBalance, toBalance }) => ({ fromBalance, toBalance }),
-    refusals: { insufficient_funds: (open: OpenOperation) => open.fail("insufficient_funds") },
+    refusals: { insufficient_funds: (open) => open.fail("insufficient_funds") },
   };
 }
 

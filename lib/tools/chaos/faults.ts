@@ -4,9 +4,11 @@
  */
 
 import { sleep } from "../../base/clock.ts";
+import { TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
+import { within } from "../../base/retry.ts";
 import { systemClock } from "../../base/system_clock.ts";
-import { ended, type Fleet, type Server } from "./fleet.ts";
+import type { Fleet, Server } from "./fleet.ts";
 import type { FaultName } from "./settings.ts";
 import type { ShimControl, Word } from "./shim.ts";
 
@@ -24,30 +26,29 @@ export interface Lasting {
    */
   readonly costsCopy?: boolean;
   /** Ends it, waits until everything is whole again, and resolves with whether it was felt. */
-  end(): Promise<boolean>;
+  end(): Promise<boolean> | boolean;
 }
 
 /** Begins a fault; `victim` is a server that no other fault has in hand. */
 type Begin = (fleet: Fleet, random: Prng, victim: Server) => Promise<Lasting> | Lasting;
 
 export const FAULTS: Readonly<Record<FaultName, Begin>> = {
-  "kill": kill,
-  "power": power,
-  "pause": pause,
-  "partition": partition,
+  kill,
+  power,
+  pause,
+  partition,
   "one-way": oneWay,
   "slow-disk": slowDisk,
   "disk-full": diskFull,
   "io-error": ioError,
-  "clock": clock,
+  clock,
 };
 
 /** A whole cluster goes down at once this often. */
 const KILL_ALL = 0.15;
 
 async function kill(fleet: Fleet, random: Prng, victim: Server): Promise<Lasting> {
-  const idle = fleet.servers.filter(({ busy }) => !busy);
-  const servers = random.chance(KILL_ALL) ? idle : [victim];
+  const servers = random.chance(KILL_ALL) ? fleet.idle : [victim];
   await Promise.all(servers.map((server) => fleet.kill(server)));
   return {
     what: `kill -9 of ${namesOf(servers)}`,
@@ -67,8 +68,8 @@ const SYNC_BEFORE_POWER_LOSS_MS = 300;
  * The disks become slow, and then the power of all servers goes at one moment, with everything that
  * they have not synced.
  */
-function power(fleet: Fleet, _: Prng, __: Server): Lasting {
-  const servers = fleet.servers.filter(({ busy }) => !busy);
+function power(fleet: Fleet): Lasting {
+  const servers = fleet.idle;
   for (const server of servers) shimOf(server).set("syncDelayMs", SYNC_BEFORE_POWER_LOSS_MS);
   return {
     what: `the power of ${namesOf(servers)} is about to go`,
@@ -95,7 +96,7 @@ function pause(_: Fleet, __: Prng, victim: Server): Lasting {
     servers: [victim],
     end() {
       victim.process.signal("SIGCONT");
-      return Promise.resolve(true);
+      return true;
     },
   };
 }
@@ -119,12 +120,10 @@ function partition(fleet: Fleet, random: Prng, victim: Server): Lasting {
 function oneWay(fleet: Fleet, random: Prng, victim: Server): Lasting {
   const others = fleet.names.filter((name) => name !== victim.name);
   const shape = random.pick(["mute", "deaf", "some"]);
-  const cuts: [string, string][] = [];
-  for (const other of others) {
-    if (shape === "mute") cuts.push([victim.name, other]);
-    else if (shape === "deaf") cuts.push([other, victim.name]);
-    else cuts.push(random.chance(0.5) ? [victim.name, other] : [other, victim.name]);
-  }
+  const cuts = others.map((other) => {
+    const isOutgoing = shape === "some" ? random.chance(0.5) : shape === "mute";
+    return isOutgoing ? [victim.name, other] : [other, victim.name];
+  });
   for (const [from, to] of cuts) fleet.links.cut(from, to);
   return cutLinks(fleet, `${shape}: ${cuts.map(([from, to]) => `${from}>${to}`)}`, [victim.name]);
 }
@@ -138,7 +137,7 @@ function cutLinks(fleet: Fleet, what: string, cutOff: readonly string[]): Lastin
     end() {
       const felt = fleet.links.held > before;
       fleet.links.heal();
-      return Promise.resolve(felt);
+      return felt;
     },
   };
 }
@@ -153,7 +152,7 @@ function slowDisk(_: Fleet, random: Prng, victim: Server): Lasting {
     servers: [victim],
     end() {
       shim.set("syncDelayMs", 0);
-      return Promise.resolve(slow() > 0);
+      return slow() > 0;
     },
   };
 }
@@ -167,7 +166,7 @@ function diskFull(_: Fleet, __: Prng, victim: Server): Lasting {
     servers: [victim],
     end() {
       disk!.free();
-      return Promise.resolve(refused === null || refused() > 0);
+      return refused === null || refused() > 0;
     },
   };
 }
@@ -182,7 +181,7 @@ const MANY = 1_000_000;
 
 function ioError(fleet: Fleet, random: Prng, victim: Server): Lasting | Promise<Lasting> {
   const shim = shimOf(victim);
-  if (random.chance(READ_ERROR)) return readError(fleet, random, victim, shim);
+  if (random.chance(READ_ERROR)) return readError(fleet, random, victim);
   const [word, counter, call] = random.chance(0.5)
     ? ["syncsToFail", "syncsFailed", "sync"] as const
     : ["writesToFail", "writesFailed", "write"] as const;
@@ -204,7 +203,10 @@ function ioError(fleet: Fleet, random: Prng, victim: Server): Lasting | Promise<
       // A server that had nothing to write has met no error, and goes on.
       victim.wanted = failed() === 0;
       if (victim.wanted) return false;
-      await ended(victim, what, END_MS);
+      const state = `it still runs ${END_MS / 1_000} s after ${what}`;
+      const late = () =>
+        new TrilogError("internal", `Cannot see the end of ${victim.name}: ${state}`);
+      await within(systemClock, END_MS, victim.process.ended, late);
       fleet.restart(victim);
       await victim.started;
       return true;
@@ -213,12 +215,8 @@ function ioError(fleet: Fleet, random: Prng, victim: Server): Lasting | Promise<
 }
 
 /** A read of a server's start fails: what cannot be read counts as rot. */
-async function readError(
-  fleet: Fleet,
-  random: Prng,
-  victim: Server,
-  shim: ShimControl,
-): Promise<Lasting> {
+async function readError(fleet: Fleet, random: Prng, victim: Server): Promise<Lasting> {
+  const shim = shimOf(victim);
   const failed = countOf(shim, "readsFailed");
   const spared = random.between(0, SPARED_READS);
   await fleet.kill(victim);
@@ -263,7 +261,7 @@ function clock(_: Fleet, random: Prng, victim: Server): Lasting {
     servers: [victim],
     end() {
       shim.set("wallOffsetMs", 0);
-      return Promise.resolve(moved() > 0);
+      return moved() > 0;
     },
   };
 }

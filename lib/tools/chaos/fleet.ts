@@ -5,6 +5,7 @@
 
 import { join } from "node:path";
 import { TrilogError } from "../../base/errors.ts";
+import { Retry } from "../../base/retry.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { Child } from "../cli/children.ts";
 import { verifyDirectory } from "../../consensus/storage/inspect.ts";
@@ -13,7 +14,6 @@ import { Links } from "./links.ts";
 import type { FaultName } from "./settings.ts";
 import { compileShim, ShimControl } from "./shim.ts";
 import { SmallDisk } from "./small_disk.ts";
-import { eventually, soon } from "./waiting.ts";
 
 /** Where a server is to be found, before it runs. */
 export interface Place {
@@ -45,6 +45,8 @@ const SHIM_FAULTS: readonly FaultName[] = ["slow-disk", "io-error", "clock", "po
 const STOP_MS = 30_000;
 /** Of the log of a server that ended by itself, this much is shown. */
 const SHOWN_CHARACTERS = 4_000;
+const POLL_MS = 50;
+const HIGHEST_PORT = 65_535;
 
 export class Fleet {
   readonly links = new Links();
@@ -60,12 +62,14 @@ export class Fleet {
   private constructor(
     /** Holds the data and the logs of all servers. */
     readonly root: string,
-    private readonly ports: Ports,
+    private nextPort: number,
     private readonly faults: readonly FaultName[],
   ) {}
 
-  static async prepare(root: string, ports: Ports, faults: readonly FaultName[]): Promise<Fleet> {
-    const fleet = new Fleet(root, ports, faults);
+  /** In a new temporary directory with `name` in its name; ports are taken from `port` on. */
+  static async prepare(name: string, port: number, faults: readonly FaultName[]): Promise<Fleet> {
+    const root = Deno.makeTempDirSync({ prefix: `trilog-chaos-${name}-` });
+    const fleet = new Fleet(root, port, faults);
     Deno.mkdirSync(join(root, "logs"));
     const needing = SHIM_FAULTS.filter((fault) => faults.includes(fault));
     if (needing.length + Number(faults.includes("disk-full")) === 0) return fleet;
@@ -80,12 +84,19 @@ export class Fleet {
     return this.faults.filter((fault) => !this.skipped.has(fault));
   }
 
+  /** The servers that no fault has in hand. */
+  get idle(): Server[] {
+    return this.servers.filter(({ busy }) => !busy);
+  }
+
   get names(): string[] {
     return this.servers.map(({ name }) => name);
   }
 
+  /** At a free port that no other place gets: a server that is killed returns at the same one. */
   place(name: string): Place {
-    const port = this.ports.take();
+    const port = freePort(this.nextPort);
+    this.nextPort = port + 1;
     const advertised = this.links.add(name, port);
     return { name, address: `127.0.0.1:${port}`, advertised, data: join(this.root, name, "data") };
   }
@@ -130,27 +141,34 @@ export class Fleet {
 
   /** Throws where a server has ended that should run. */
   checkRunning(): void {
-    const lost = this.servers.find(({ wanted, process }) => wanted && !process.runs);
+    const { lost } = this;
     if (lost === undefined) return;
-    const state = `it ended by itself:\n${logOf(lost).slice(-SHOWN_CHARACTERS)}`;
+    const state = `it ended by itself:\n${logOf(lost)}`;
     throw new TrilogError("internal", `Cannot go on without ${lost.name}: ${state}`);
   }
 
-  /** Waits for `attempt` as `eventually` does, but not after a server has ended by itself. */
-  async eventually(
-    what: string,
-    attempt: () => Promise<void>,
-    patienceMs: number,
-  ): Promise<void> {
-    await eventually(what, async () => {
-      const running = this.servers.every(({ wanted, process }) => !wanted || process.runs);
-      if (running) await attempt();
-    }, patienceMs);
-    this.checkRunning();
+  private get lost(): Server | undefined {
+    return this.servers.find(({ wanted, process }) => wanted && !process.runs);
   }
 
-  felt(fault: FaultName): void {
-    this.fired.set(fault, (this.fired.get(fault) ?? 0) + 1);
+  /**
+   * Polls until `obstacle` resolves with null; else it says what is still missing. Rejects with
+   * `unavailable` after `patienceMs`, and at once where a server has ended by itself.
+   */
+  async until(
+    what: string,
+    patienceMs: number,
+    obstacle: () => Promise<string | null>,
+  ): Promise<void> {
+    const attempt = async () => {
+      const state = this.lost === undefined ? await obstacle() : null;
+      if (state !== null) throw new TrilogError("unavailable", state);
+    };
+    const retry = new Retry(systemClock, systemClock.monotonicMs() + patienceMs);
+    const ending = await retry.run(attempt, () => POLL_MS);
+    if (ending.kind === "answered") return this.checkRunning();
+    const state = `not within ${patienceMs / 1_000} s: ${ending.error?.message}`;
+    throw new TrilogError("unavailable", `Cannot wait for ${what}: ${state}`);
   }
 
   /** Stops every server in an orderly way and verifies its files. */
@@ -163,7 +181,7 @@ export class Fleet {
       const { name, process, data } = server;
       const { code } = await process.ended;
       if (code !== 0) {
-        const state = `its status is ${code}:\n${logOf(server).slice(-SHOWN_CHARACTERS)}`;
+        const state = `its status is ${code}:\n${logOf(server)}`;
         throw new TrilogError("internal", `Cannot stop ${name}: ${state}`);
       }
       const faults = verifyDirectory(existingDataDirectory(data), checks)
@@ -213,40 +231,20 @@ export class Fleet {
   }
 }
 
-/** What a server logged since its last start. */
+/** The end of what a server logged since its last start. */
 function logOf({ process }: Server): string {
-  return Deno.readTextFileSync(process.spec.logFile!);
+  return Deno.readTextFileSync(process.spec.logFile!).slice(-SHOWN_CHARACTERS);
 }
 
-/** Waits until a process that a fault should end has ended. */
-export async function ended(server: Server, why: string, patienceMs: number): Promise<void> {
-  if (await soon(patienceMs, server.process.ended) !== null) return;
-  const state = `it still runs ${patienceMs / 1_000} s after ${why}`;
-  throw new TrilogError("internal", `Cannot see the end of ${server.name}: ${state}`);
-}
-
-const HIGHEST_PORT = 65_535;
-
-/** Free ports of loopback, each given out once: a server that is killed returns at the same one. */
-export class Ports {
-  constructor(private next: number) {}
-
-  take(): number {
-    while (this.next <= HIGHEST_PORT) {
-      const port = this.next;
-      this.next += 1;
-      if (isFree(port)) return port;
+/** The first free port of loopback from `first` on. */
+function freePort(first: number): number {
+  for (let port = first; port <= HIGHEST_PORT; port += 1) {
+    try {
+      Deno.listen({ hostname: "127.0.0.1", port }).close();
+      return port;
+    } catch (thrown) {
+      if (!(thrown instanceof Deno.errors.AddrInUse)) throw thrown;
     }
-    throw new TrilogError("address_in_use", "Cannot find a free port: choose another --base-port");
   }
-}
-
-function isFree(port: number): boolean {
-  try {
-    Deno.listen({ hostname: "127.0.0.1", port }).close();
-    return true;
-  } catch (thrown) {
-    if (thrown instanceof Deno.errors.AddrInUse) return false;
-    throw thrown;
-  }
+  throw new TrilogError("address_in_use", "Cannot find a free port: choose another --base-port");
 }

@@ -1,7 +1,6 @@
 /** The servers of a bank or a key-value store: one Raft group, a terminal at each of its nodes. */
 
 import { sleep } from "../../base/clock.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { AtmClient, bankRepl } from "../../apps/bank/client.ts";
@@ -14,7 +13,6 @@ import { roundedDuration } from "../cli/units.ts";
 import { newCaller } from "../credentials/caller.ts";
 import { Clients, type Request, Terminal } from "./asking.ts";
 import { SEGMENT_BYTES } from "./fleet.ts";
-import { eventually } from "./waiting.ts";
 import { type Proof, type Scene, Workers, type Workload } from "./workload.ts";
 
 /** A node that does not answer in this time is not asked for the leader. */
@@ -56,10 +54,10 @@ export class GroupServers {
     await scene.fleet.listening();
     const servers = new GroupServers(scene, app);
     const [what, line] = OPENINGS[app];
-    await eventually(what, async () => {
+    await scene.fleet.until(what, OPENING_MS, async () => {
       const { ok, message } = await servers.terminals[0].ask(line);
-      if (!ok) throw new TrilogError("unavailable", message);
-    }, OPENING_MS);
+      return ok ? null : message;
+    });
     return servers;
   }
 
@@ -106,22 +104,22 @@ export class GroupServers {
    * must be at work: in a quiescent group no node is heard.
    */
   private async whole(): Promise<void> {
-    await this.scene.fleet.eventually("all servers to be voters", async () => {
+    await this.scene.fleet.until("all servers to be voters", PATIENCE_MS, async () => {
       const leader = leaderOf(await this.statuses());
-      if (leader === undefined) throw noneYet("there is no leader");
+      if (leader === undefined) return "there is no leader";
+      if (leader.members.length < this.terminals.length) return "a member is missing";
       const missing = leader.members.filter((member) => !isWhole(member, leader.name));
-      if (leader.members.length < this.terminals.length) throw noneYet("a member is missing");
-      if (missing.length > 0) throw noneYet(JSON.stringify(missing));
-    }, PATIENCE_MS);
+      return missing.length === 0 ? null : JSON.stringify(missing);
+    });
   }
 
   /** Waits until every node has applied the same entries and follows the same leader. */
   private async level(): Promise<void> {
-    await this.scene.fleet.eventually("all servers to have applied the same", async () => {
+    await this.scene.fleet.until("all servers to have applied the same", PATIENCE_MS, async () => {
       const all = await this.statuses();
       const states = new Set(all.map((status) => `${status?.leader} ${status?.applied}`));
-      if (states.size !== 1 || !all[0]?.leader) throw noneYet([...states].join(", "));
-    }, PATIENCE_MS);
+      return states.size === 1 && all[0]?.leader ? null : [...states].join(", ");
+    });
   }
 
   /** Null for a node that does not answer. */
@@ -155,8 +153,4 @@ function isWhole(
 ): boolean {
   if (role !== "voter") return false;
   return name === leader || (lag !== null && lag < LAG && heardMs !== null && heardMs < HEARD_MS);
-}
-
-function noneYet(state: string): TrilogError {
-  return new TrilogError("unavailable", state);
 }

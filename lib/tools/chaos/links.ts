@@ -24,7 +24,7 @@ export class Links {
   add(name: string, target: number): string {
     const proxy = new Proxy(this, name, target);
     this.proxies.push(proxy);
-    return proxy.address;
+    return `127.0.0.1:${proxy.listener.addr.port}`;
   }
 
   /** Stops all that `from` sends to `to`. */
@@ -48,16 +48,11 @@ export class Links {
     for (const resolve of this.waiting.splice(0)) resolve();
   }
 
-  isWhole(from: string, to: string): boolean {
-    return !this.cuts.has(`${from}>${to}`);
-  }
-
   /** Resolves as soon as the link is whole. */
   async whole(from: string, to: string): Promise<void> {
-    if (!this.isWhole(from, to)) this.held += 1;
-    while (!this.isWhole(from, to)) {
-      await new Promise<void>((resolve) => this.waiting.push(resolve));
-    }
+    const link = `${from}>${to}`;
+    if (this.cuts.has(link)) this.held += 1;
+    while (this.cuts.has(link)) await new Promise<void>((resolve) => this.waiting.push(resolve));
   }
 
   async close(): Promise<void> {
@@ -67,7 +62,7 @@ export class Links {
 }
 
 class Proxy {
-  private readonly listener: Deno.TcpListener;
+  readonly listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   private readonly open = new Set<Deno.Conn>();
   private readonly work = new Set<Promise<void>>();
 
@@ -76,12 +71,7 @@ class Proxy {
     private readonly name: string,
     private readonly target: number,
   ) {
-    this.listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
     this.track(this.accept());
-  }
-
-  get address(): string {
-    return `127.0.0.1:${this.listener.addr.port}`;
   }
 
   async close(): Promise<void> {

@@ -11,6 +11,7 @@ import { FAULTS } from "./faults.ts";
 import type { Fleet, Server } from "./fleet.ts";
 import type { FaultSpan } from "./report.ts";
 import type { FaultName } from "./settings.ts";
+import type { Workload } from "./workload.ts";
 
 /** Links are healed all at once, so one fault at a time has them. */
 const NETWORK: readonly FaultName[] = ["partition", "one-way"];
@@ -36,12 +37,9 @@ export interface NemesisOptions {
   readonly durationMs: number;
   /** Names of the servers that lead something now. */
   readonly leaders: () => readonly string[];
-  /** Waits until every server has its full copy and a vote again. */
-  readonly whole: () => Promise<void>;
+  readonly workload: Pick<Workload, "whole" | "check">;
   /** Gets a line for each fault that begins or ends. */
   readonly report: (line: string) => void;
-  /** Throws where the clients have found a fault already. */
-  readonly check: () => void;
 }
 
 interface Begun {
@@ -100,7 +98,7 @@ export class Nemesis {
     const one = await this.begin(first);
     await this.last();
     const taken = NETWORK.includes(first) ? NETWORK : [first];
-    const mayJoin = fleet.servers.some(({ busy }) => !busy) && random.chance(OVERLAP);
+    const mayJoin = fleet.idle.length > 0 && random.chance(OVERLAP);
     const second = mayJoin ? this.draw(taken) : null;
     const two = second === null ? null : await this.begin(second);
     if (two !== null) await this.last();
@@ -111,7 +109,7 @@ export class Nemesis {
     }
     if (!one.costsCopy && two?.costsCopy !== true) return;
     await sleep(systemClock, REPORT_MS);
-    await this.options.whole();
+    await this.options.workload.whole();
   }
 
   /** The next fault of the bag that is none of `except`; null where there is no other. */
@@ -133,7 +131,7 @@ export class Nemesis {
     const end = async () => {
       const felt = await lasting.end();
       for (const server of servers) server.busy = false;
-      if (felt) fleet.felt(fault);
+      if (felt) fleet.fired.set(fault, (fleet.fired.get(fault) ?? 0) + 1);
       const names = cutOff ?? servers.map(({ name }) => name);
       this.done.push({ fault, what, servers: names, fromMs, untilMs: this.ranMs, felt });
       this.report(`${fault} ends${felt ? "" : ", not felt"}`);
@@ -142,8 +140,7 @@ export class Nemesis {
   }
 
   private victim(): Server {
-    const { fleet, random, leaders } = this.options;
-    const idle = fleet.servers.filter(({ busy }) => !busy);
+    const { fleet: { idle }, random, leaders } = this.options;
     const leading = idle.filter(({ name }) => leaders().includes(name));
     return random.pick(random.chance(AIM) && leading.length > 0 ? leading : idle);
   }
@@ -154,7 +151,7 @@ export class Nemesis {
     while (this.ranMs < untilMs) {
       await sleep(systemClock, 50);
       this.options.fleet.checkRunning();
-      this.options.check();
+      this.options.workload.check();
     }
   }
 

@@ -11,7 +11,7 @@ import type { Prng } from "../../base/prng.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Client, PartitionReader, Producer } from "../../queue/client/mod.ts";
 import { auditLog, type Sent } from "../check/log_audit.ts";
-import type { Recorder } from "../check/recorder.ts";
+import type { OpenOperation, Recorder } from "../check/recorder.ts";
 import { counted } from "../cli/units.ts";
 import { QueueServers } from "./queue_servers.ts";
 import { type Scene, Workers, type Workload } from "./workload.ts";
@@ -29,59 +29,93 @@ interface Message {
   readonly value: string;
 }
 
-/** One partition: what was sent to it and what came of it. */
-class Partition {
-  readonly key: string;
-  readonly sent: Sent[] = [];
-  /** An offset that was acknowledged, the latest to be. */
-  latest: number | null = null;
+export async function startQueue(scene: Scene): Promise<Workload> {
+  const { random, history } = scene;
+  const servers = await QueueServers.start(scene);
+  await servers.createTopic(TOPIC, PARTITIONS);
+  const partitions = Array.from(
+    { length: PARTITIONS },
+    (_, number) => new Partition(number, servers, history),
+  );
+  const producers = new Workers();
+  for (const partition of partitions) {
+    for (let at = 1; at <= PRODUCERS_PER_PARTITION; at += 1) {
+      producers.start(partition.bursts(`p${partition.number}w${at}`, random));
+    }
+  }
+  const readers = new Workers();
+  for (const partition of partitions) readers.start(() => partition.follow());
+  readers.start(() => random.pick(partitions).readBack(random.between(200, 1_000)));
+  return {
+    leaders: () => servers.leaders(),
+    whole: () => servers.whole(),
+    check() {
+      producers.check();
+      readers.check();
+    },
+    close: () => servers.client.close(),
+    async finish() {
+      await servers.whole();
+      await producers.stop();
+      await readers.stop();
+      const lines: string[] = [];
+      for (const partition of partitions) lines.push(await partition.audit());
+      const messages = partitions.reduce((sum, { acknowledged }) => sum + acknowledged, 0);
+      const claim = "no message is lost, doubled or out of order";
+      return { claim, work: `${counted(messages, "message")} acknowledged`, lines };
+    },
+  };
+}
 
-  constructor(readonly number: number) {
+/** The clients of one partition: what they sent, and what came of it. */
+class Partition {
+  private readonly key: string;
+  private readonly sent: Sent[] = [];
+  /** The offset that was acknowledged last. */
+  private latest: number | null = null;
+  /** Reads from the first message on, and has seen so many. */
+  private readonly follower: PartitionReader;
+  private followed = 0;
+
+  constructor(
+    readonly number: number,
+    private readonly servers: QueueServers,
+    private readonly history: Recorder,
+  ) {
     this.key = `${TOPIC}/${number}`;
+    this.follower = this.reader(servers.client, 0);
   }
 
   get acknowledged(): number {
     return this.sent.filter(({ outcome }) => outcome === "acknowledged").length;
   }
 
-  reader(client: Client, from: number): PartitionReader {
-    return client.reader(TOPIC, this.number, { from, maxWaitMs: FOLLOW_MS });
-  }
-}
-
-/** Sends bursts; after a burst that failed a new producer goes on. */
-class Feeder {
-  private producer: Producer | null = null;
-  private count = 0;
-
-  constructor(
-    private readonly name: string,
-    private readonly client: Client,
-    private readonly history: Recorder,
-    private readonly partition: Partition,
-  ) {}
-
-  async burst(size: number): Promise<void> {
-    const producer = this.producer ??= this.client.producer();
-    const sending = Array.from({ length: size }, () => {
-      this.count += 1;
-      return this.send(producer, `${this.name}.${this.count}`);
-    });
-    const succeeded = await Promise.all(sending);
-    if (!succeeded.includes(false)) return;
-    this.producer = null;
-    await producer.stop().catch(() => {});
+  /** Each call of the result sends a burst and pauses. After a failure a new producer goes on. */
+  bursts(name: string, random: Prng): () => Promise<void> {
+    let producer = this.servers.client.producer();
+    let count = 0;
+    return async () => {
+      const length = random.chance(0.5) ? 1 : random.between(2, LONGEST_BURST);
+      const sending = Array.from({ length }, () => this.send(producer, name, count += 1));
+      if ((await Promise.all(sending)).includes(false)) {
+        await producer.stop().catch(() => {});
+        producer = this.servers.client.producer();
+      }
+      await sleep(systemClock, random.between(10, 200));
+    };
   }
 
-  private async send(producer: Producer, value: string): Promise<boolean> {
-    const { key, number: partition } = this.partition;
-    const sent: Sent = { producer: this.name, value, outcome: "waiting", offset: -1 };
-    this.partition.sent.push(sent);
+  /** Whether it was acknowledged. */
+  private async send(producer: Producer, name: string, count: number): Promise<boolean> {
+    const { key, number: partition } = this;
+    const value = `${name}.${count}`;
+    const sent: Sent = { producer: name, value, outcome: "waiting", offset: -1 };
+    this.sent.push(sent);
     const open = this.history.invoke({ process: value, f: "append", key, value });
     try {
       const { offset } = await producer.send(TOPIC, { value, partition });
       sent.outcome = "acknowledged";
-      sent.offset = this.partition.latest = offset;
+      sent.offset = this.latest = offset;
       open.ok(offset);
       return true;
     } catch (thrown) {
@@ -92,115 +126,69 @@ class Feeder {
       return false;
     }
   }
-}
 
-/** Follows a partition from its first message on. */
-class Follower {
-  next = 0;
-  private readonly reader: PartitionReader;
-
-  constructor(
-    client: Client,
-    private readonly history: Recorder,
-    private readonly partition: Partition,
-  ) {
-    this.reader = partition.reader(client, 0);
-  }
-
-  async look(): Promise<void> {
-    const { key } = this.partition;
-    for (const { offset, value } of await this.news()) {
-      if (offset !== this.next) {
-        const state = `message ${offset} came instead of ${this.next}`;
-        throw new TrilogError("corrupt", `Cannot follow ${key}: ${state}`);
-      }
-      this.history.invoke({ process: `follower of ${key}`, f: "read", key, value: offset })
-        .ok(value);
-      this.next += 1;
-    }
-  }
-
-  /** None while no broker can serve the partition. */
-  private async news(): Promise<readonly Message[]> {
-    try {
-      return await readMessages(this.reader);
-    } catch (thrown) {
+  /** The follower's next read; it has no messages while no broker can serve the partition. */
+  async follow(): Promise<void> {
+    const messages = await readMessages(this.follower).catch((thrown) => {
       if (toTrilogError(thrown).retryable) return [];
       throw thrown;
+    });
+    for (const { offset, value } of messages) {
+      if (offset !== this.followed) {
+        const state = `message ${offset} came instead of ${this.followed}`;
+        throw new TrilogError("corrupt", `Cannot follow ${this.key}: ${state}`);
+      }
+      this.invokeRead(`follower of ${this.key}`, offset).ok(value);
+      this.followed += 1;
     }
   }
-}
 
-export async function startQueue(scene: Scene): Promise<Workload> {
-  const { random, history } = scene;
-  const servers = await QueueServers.start(scene);
-  const { client } = servers;
-  await servers.createTopic(TOPIC, PARTITIONS);
-  const partitions = Array.from({ length: PARTITIONS }, (_, number) => new Partition(number));
-  const followers = partitions.map((partition) => new Follower(client, history, partition));
-  const feeders = new Workers();
-  for (const partition of partitions) startFeeders(feeders, client, history, partition, random);
-  const readers = new Workers();
-  for (const follower of followers) readers.start(() => follower.look());
-  readers.start(() => readBack(servers, history, random.pick(partitions), random));
-  return {
-    leaders: () => servers.leaders(),
-    whole: () => servers.whole(),
-    check() {
-      feeders.check();
-      readers.check();
-    },
-    close: () => client.close(),
-    async finish() {
-      await servers.whole();
-      await feeders.stop();
-      await readers.stop();
-      const lines: string[] = [];
-      for (const [at, partition] of partitions.entries()) {
-        lines.push(await auditPartition(client, history, partition, followers[at]));
-      }
-      const messages = partitions.reduce((sum, { acknowledged }) => sum + acknowledged, 0);
-      const claim = "no message is lost, doubled or out of order";
-      return { claim, work: `${counted(messages, "message")} acknowledged`, lines };
-    },
-  };
-}
-
-function startFeeders(
-  workers: Workers,
-  client: Client,
-  history: Recorder,
-  partition: Partition,
-  random: Prng,
-): void {
-  for (let at = 1; at <= PRODUCERS_PER_PARTITION; at += 1) {
-    const feeder = new Feeder(`p${partition.number}w${at}`, client, history, partition);
-    workers.start(async () => {
-      await feeder.burst(random.chance(0.5) ? 1 : random.between(2, LONGEST_BURST));
-      await sleep(systemClock, random.between(10, 200));
-    });
+  /** A client that comes after an acknowledgement must find the message, whichever broker leads. */
+  async readBack(afterMs: number): Promise<void> {
+    await sleep(systemClock, afterMs);
+    if (this.latest === null) return;
+    const open = this.invokeRead("visitor", this.latest);
+    const client = this.servers.newClient();
+    try {
+      const [first] = await readMessages(this.reader(client, this.latest));
+      open.ok(first?.value ?? null);
+    } catch (thrown) {
+      open.fail(toTrilogError(thrown).code);
+    } finally {
+      client.close();
+    }
   }
-}
 
-/** A client that comes after an acknowledgement must find the message, whichever broker leads. */
-async function readBack(
-  servers: QueueServers,
-  history: Recorder,
-  partition: Partition,
-  random: Prng,
-): Promise<void> {
-  await sleep(systemClock, random.between(200, 1_000));
-  const { key, latest } = partition;
-  if (latest === null) return;
-  const open = history.invoke({ process: "visitor", f: "read", key, value: latest });
-  const client = servers.newClient();
-  try {
-    const [first] = await readMessages(partition.reader(client, latest));
-    open.ok(first?.value ?? null);
-  } catch (thrown) {
-    open.fail(toTrilogError(thrown).code);
-  } finally {
-    client.close();
+  /** The whole log at the end against what the producers sent and what the follower saw. */
+  async audit(): Promise<string> {
+    const { key, acknowledged, servers: { client } } = this;
+    const end = await client.offset(TOPIC, this.number, "latest");
+    const log: Message[] = [];
+    const reader = this.reader(client, 0);
+    while (reader.offset < end) log.push(...await readMessages(reader));
+    const values = new Map(log.map(({ offset, value }) => [offset, value]));
+    const problems = auditLog(values, this.sent, { ordersAll: true });
+    if (problems.length > 0) {
+      const state = `${problems.length} problems:\n${problems.slice(0, 20).join("\n")}`;
+      throw new TrilogError("corrupt", `Cannot find in ${key} what was acknowledged: ${state}`);
+    }
+    const untilMs = systemClock.monotonicMs() + CATCH_UP_MS;
+    while (this.followed < log.length && systemClock.monotonicMs() < untilMs) await this.follow();
+    if (this.followed !== log.length) {
+      const state = `it saw ${this.followed} of ${log.length} messages`;
+      throw new TrilogError("corrupt", `Cannot follow ${key} to its end: ${state}`);
+    }
+    for (const { offset, value } of log) this.invokeRead("auditor", offset).ok(value);
+    return `${key}: ${counted(log.length, "message")}, ${acknowledged} acknowledged; none lost, ` +
+      "none twice, the order of each producer kept";
+  }
+
+  private reader(client: Client, from: number): PartitionReader {
+    return client.reader(TOPIC, this.number, { from, maxWaitMs: FOLLOW_MS });
+  }
+
+  private invokeRead(process: string, offset: number): OpenOperation {
+    return this.history.invoke({ process, f: "read", key: this.key, value: offset });
   }
 }
 
@@ -208,35 +196,4 @@ async function readBack(
 async function readMessages(reader: PartitionReader): Promise<Message[]> {
   const { records } = await reader.next();
   return records.map(({ offset, value }) => ({ offset, value: textOf(value!) }));
-}
-
-/** The whole log at the end against what the producers sent and what the follower saw. */
-async function auditPartition(
-  client: Client,
-  history: Recorder,
-  partition: Partition,
-  follower: Follower,
-): Promise<string> {
-  const { key, number, sent, acknowledged } = partition;
-  const end = await client.offset(TOPIC, number, "latest");
-  const log: Message[] = [];
-  const reader = partition.reader(client, 0);
-  while (reader.offset < end) log.push(...await readMessages(reader));
-  const values = new Map(log.map(({ offset, value }) => [offset, value]));
-  const problems = auditLog(values, sent, { ordersAll: true });
-  if (problems.length > 0) {
-    const state = `${problems.length} problems:\n${problems.slice(0, 20).join("\n")}`;
-    throw new TrilogError("corrupt", `Cannot find in ${key} what was acknowledged: ${state}`);
-  }
-  const untilMs = systemClock.monotonicMs() + CATCH_UP_MS;
-  while (follower.next < log.length && systemClock.monotonicMs() < untilMs) await follower.look();
-  if (follower.next !== log.length) {
-    const state = `it saw ${follower.next} of ${log.length} messages`;
-    throw new TrilogError("corrupt", `Cannot follow ${key} to its end: ${state}`);
-  }
-  for (const { offset, value } of log) {
-    history.invoke({ process: "auditor", f: "read", key, value: offset }).ok(value);
-  }
-  return `${key}: ${counted(log.length, "message")}, ${acknowledged} acknowledged; none lost, ` +
-    "none twice, the order of each producer kept";
 }

@@ -1,6 +1,5 @@
 /** Managers and brokers of one run, with a topic. */
 
-import { TrilogError } from "../../base/errors.ts";
 import { Client } from "../../queue/client/client.ts";
 import {
   type ClusterStatus,
@@ -31,7 +30,7 @@ export class QueueServers {
     this.client = this.newClient();
   }
 
-  static async start({ fleet, random, nodes }: Scene): Promise<QueueServers> {
+  static async start({ fleet, random, nodes }: Omit<Scene, "history">): Promise<QueueServers> {
     // In half of the runs the replicas of a broker that is away are soon rebuilt elsewhere.
     const impatient = random.chance(0.5) ? ["--time-to-dead", "2s", "--replace-after", "1s"] : [];
     const managers = await fleet.launchPeers("manager", MANAGERS, impatient);
@@ -60,13 +59,13 @@ export class QueueServers {
 
   /** Waits until all brokers are alive and all partitions have all their replicas, none quarantined. */
   async whole(): Promise<void> {
-    await this.fleet.eventually("a whole cluster", async () => {
+    await this.fleet.until("a whole cluster", WHOLE_MS, async () => {
       const status = await this.status(STATUS_MS);
       const alive = status.brokers.filter((broker) => broker.alive).length;
       const states = partitionRows(status).map(({ state }) => state);
-      if (alive === this.brokers && states.every((state) => state === "ok")) return;
-      throw new TrilogError("unavailable", `${alive} brokers live, partitions are ${states}`);
-    }, WHOLE_MS);
+      const isWhole = alive === this.brokers && states.every((state) => state === "ok");
+      return isWhole ? null : `${alive} brokers live, partitions are ${states}`;
+    });
   }
 
   /** The leader of the managers and of each partition. */

@@ -58,7 +58,7 @@ class Choices {
       this.latest.set(key, value);
       return value;
     };
-    return { line: `set ${key} ${value}`, f: "write", key, value, answer, refusals: {} };
+    return { line: `set ${key} ${value}`, f: "write", key, value, answer };
   }
 
   private compareAndSet(key: string, old: string | null, next: string): Request {

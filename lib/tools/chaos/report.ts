@@ -2,7 +2,6 @@
 
 import type { Operation } from "../check/history.ts";
 import type { Failure } from "../failure/failure.ts";
-import { counted } from "../cli/units.ts";
 import type { FaultName, WorkloadName } from "./settings.ts";
 
 /** Times are milliseconds since the run's start. */
@@ -41,21 +40,4 @@ export interface RunReport {
   readonly faults: readonly FaultSpan[];
   readonly leaders: readonly LeaderSpan[];
   readonly operations: readonly Operation[];
-}
-
-const NOUNS: Readonly<Record<FaultName, string>> = {
-  "kill": "kill",
-  "pause": "pause",
-  "partition": "partition",
-  "one-way": "one-way cut",
-  "power": "power cut",
-  "slow-disk": "slow disk",
-  "disk-full": "full disk",
-  "io-error": "disk error",
-  "clock": "clock jump",
-};
-
-/** `14 kills, 3 pauses`. */
-export function faultCounts(fired: ReadonlyMap<FaultName, number>): string[] {
-  return [...fired].map(([fault, count]) => counted(count, NOUNS[fault]));
 }

@@ -10,31 +10,21 @@ import { explain } from "../check/explain.ts";
 import { failureOfHistory } from "../check/failure.ts";
 import { type Operation, operationsOf } from "../check/history.ts";
 import type { CheckReport } from "../check/linearizability.ts";
-import type { ModelName } from "../check/models/models.ts";
 import { HistoryRecorder } from "../check/recorder.ts";
 import { counted } from "../cli/units.ts";
 import { checkWithPauses } from "../check/history_check.ts";
 import type { Failure } from "../failure/failure.ts";
 import { startBank } from "./bank.ts";
-import { Fleet, Ports } from "./fleet.ts";
+import { Fleet } from "./fleet.ts";
 import { Nemesis } from "./nemesis.ts";
 import { startQueue } from "./queue.ts";
 import { startRegister } from "./register.ts";
-import { faultCounts, type LeaderSpan, type RunReport } from "./report.ts";
-import { type Settings, WORKLOAD_NAMES, type WorkloadName } from "./settings.ts";
-import type { Proof, Scene, Workload } from "./workload.ts";
+import type { LeaderSpan, RunReport } from "./report.ts";
+import { FAULT_NOUNS, type Settings, WORKLOAD_NAMES, type WorkloadName } from "./settings.ts";
+import type { Proof, Workload } from "./workload.ts";
 
-interface Play {
-  readonly start: (scene: Scene) => Promise<Workload>;
-  /** What `trilog check` compares the history with. */
-  readonly model: ModelName;
-}
-
-const PLAYS: Readonly<Record<WorkloadName, Play>> = {
-  bank: { start: startBank, model: "bank" },
-  register: { start: startRegister, model: "register" },
-  queue: { start: startQueue, model: "queue" },
-};
+/** Each has the name of the model that `trilog check` compares its history with. */
+const WORKLOADS = { bank: startBank, register: startRegister, queue: startQueue };
 
 /** A run with fewer successes has shown nothing. */
 const LEAST_SUCCESSES_PER_SECOND = 2;
@@ -53,20 +43,22 @@ export async function runWorkload(
   report: (line: string) => void,
   signal: AbortSignal,
 ): Promise<RunReport | null> {
-  const root = Deno.makeTempDirSync({ prefix: `trilog-chaos-${name}-` });
-  const ports = new Ports(settings.basePort);
-  const fleet = await Fleet.prepare(root, ports, settings.faults);
+  const fleet = await Fleet.prepare(name, settings.basePort, settings.faults);
   const run = new Run(name, settings, fleet, report);
   const result = await unlessAborted(run.play(), signal);
   // What still waits for servers then ends with this process.
   await fleet.close();
+  const { root } = fleet;
   if (result === null || result.failure === null) Deno.removeSync(root, { recursive: true });
-  else report(run.keep());
+  else {
+    Deno.writeTextFileSync(join(root, "history.jsonl"), run.history.jsonLines());
+    report(`the history, and the data and logs of the servers, are in ${root}`);
+  }
   return result;
 }
 
 class Run {
-  private readonly history = new HistoryRecorder(systemClock);
+  readonly history = new HistoryRecorder(systemClock);
   private readonly leaders: LeaderSpan[] = [];
   private readonly random: Prng;
   private startMs = systemClock.monotonicMs();
@@ -96,8 +88,9 @@ class Run {
       failure = toTrilogError(thrown).message;
       if (thrown instanceof Disorder) shown = thrown.shown;
     }
+    const faults = [...fleet.fired].map(([fault, count]) => counted(count, FAULT_NOUNS[fault]));
     const verdict = failure === null
-      ? [`${proof.claim}: ${proof.work}`, ...faultCounts(fleet.fired)].join(", ")
+      ? [`${proof.claim}: ${proof.work}`, ...faults].join(", ")
       : `the ${name} broke: ${failure.split("\n")[0]}`;
     return {
       workload: name,
@@ -114,25 +107,20 @@ class Run {
     };
   }
 
-  /** Keeps the history beside the servers' files; returns a line that says where. */
-  keep(): string {
-    const path = join(this.fleet.root, "history.jsonl");
-    Deno.writeTextFileSync(path, this.history.jsonLines());
-    return `the history, and the data and logs of the servers, are in ${this.fleet.root}`;
-  }
-
   private async prove(): Promise<Proof> {
     const { fleet, history, random, report, settings: { nodes } } = this;
-    const { start, model } = PLAYS[this.name];
-    const workload = await start({ fleet, random: random.fork(), nodes, history });
+    const workload = await WORKLOADS[this.name]({ fleet, random: random.fork(), nodes, history });
     try {
       for (const [fault, why] of fleet.skipped) report(`${fault} is left out: ${why}`);
       const seconds = await this.makeFaults(workload);
       const proof = await workload.finish();
       fleet.checkRunning();
       await fleet.stopAndVerify();
-      const checked = await judge(this.operations(), model);
-      demandEnough(fleet, this.operations(), seconds);
+      const operations = this.operations();
+      const untilMs = systemClock.monotonicMs() + CHECK_MS;
+      const isOutOfTime = () => systemClock.monotonicMs() > untilMs;
+      const checked = demandOrder(await checkWithPauses(operations, this.name, { isOutOfTime }));
+      demandEnough(fleet, operations, seconds);
       return { ...proof, lines: [...proof.lines, checked, "every file of every server is sound"] };
     } finally {
       workload.close();
@@ -152,9 +140,8 @@ class Run {
       random: random.fork(),
       durationMs,
       leaders: () => [...leading.values()],
-      whole: () => workload.whole(),
+      workload,
       report,
-      check: () => workload.check(),
     });
     let ended = false;
     const watch = async () => {
@@ -193,13 +180,6 @@ class Run {
   }
 }
 
-/** One line that says what was checked; throws where the history is not known to be linearizable. */
-async function judge(operations: readonly Operation[], model: ModelName): Promise<string> {
-  const startMs = systemClock.monotonicMs();
-  const isOutOfTime = () => systemClock.monotonicMs() - startMs > CHECK_MS;
-  return demandOrder(await checkWithPauses(operations, model, { isOutOfTime }));
-}
-
 /** The clients saw what no order of their operations explains. */
 class Disorder extends TrilogError {
   constructor(readonly shown: Failure, lines: string) {
@@ -207,7 +187,7 @@ class Disorder extends TrilogError {
   }
 }
 
-/** An order that was not found is no proof: only a history that is linearizable passes. */
+/** A line that says what was checked. Throws unless the history is known to be linearizable. */
 export function demandOrder(report: CheckReport): string {
   const lines = explain(report);
   if (report.verdict === "linearizable") return `the history is ${lines.join("; ")}`;

@@ -113,11 +113,8 @@ function slowest(buckets: readonly Bucket[], top: number, x: Scale): string {
     const title = roundedDuration(slowestMs);
     return rect("slowest", x(fromMs), top + CHART - height, x(untilMs), height, title);
   });
-  return chart(
-    `Longest operation, its repeats included, up to ${roundedDuration(most)}`,
-    top,
-    bars,
-  );
+  const title = `Longest operation, its repeats included, up to ${roundedDuration(most)}`;
+  return chart(title, top, bars);
 }
 
 function chart(title: string, top: number, bars: readonly string[]): string {

@@ -6,7 +6,7 @@ import { writeTextFile } from "../cli/deno_text_file.ts";
 import { exitStatus } from "../cli/program.ts";
 import { printError } from "../cli/terminal.ts";
 import { formatDuration } from "../cli/units.ts";
-import { breakApp } from "./app.ts";
+import { type AppSettings, breakApp } from "./app.ts";
 import { pictureOf } from "./picture.ts";
 import type { RunReport } from "./report.ts";
 import { runWorkload } from "./run.ts";
@@ -33,12 +33,10 @@ export async function breakClusters(
   const faults = namesOf("chaos", options.chaos, FAULT_NAMES);
   const seed = options.seed ?? systemRandom.below(HIGHEST_SEED);
   const settings: Settings = { faults, seed, durationMs: duration, nodes, basePort };
-  const words = [
-    `--workload ${workloads} --chaos ${faults} --duration ${formatDuration(duration)}`,
-    `--nodes ${nodes} --seed ${seed}`,
-  ].join(" ");
+  const command = `trilog chaos --workload ${workloads} --chaos ${faults} ` +
+    `--duration ${formatDuration(duration)} --nodes ${nodes} --seed ${seed}`;
   const report = (line: string) => printError(terminal, line);
-  report(`trilog chaos ${words}`);
+  report(command);
   const runs: RunReport[] = [];
   for (const workload of workloads) {
     report(`${workload}: starting the servers`);
@@ -49,30 +47,20 @@ export async function breakClusters(
     await terminal.flush();
   }
   const path = options.html ?? `chaos-${seed}.html`;
-  writeTextFile(path, pictureOf(runs, `trilog chaos ${words}`));
+  writeTextFile(path, pictureOf(runs, command));
   report(`the run as a picture: ${path}`);
   return runs.every(({ failure }) => failure === null) ? exitStatus.done : exitStatus.failed;
 }
 
-export interface AppOptions {
-  readonly duration: number;
-  readonly app: string;
-  readonly orders: number;
-  readonly basePort: number;
-  /** Undefined: drawn. */
-  readonly seed?: number | undefined;
-}
-
 /** The same for a program of the user's: see `app.ts`. */
 export async function testApp(
-  { app, orders, basePort, duration: durationMs, seed = systemRandom.below(HIGHEST_SEED) }:
-    AppOptions,
+  options: Omit<AppSettings, "seed"> & Pick<ChaosOptions, "seed">,
   { json, terminal, signal }: Telling,
 ): Promise<number> {
   const report = (line: string) => printError(terminal, line);
+  const seed = options.seed ?? systemRandom.below(HIGHEST_SEED);
   report(`seed ${seed}: starting the servers`);
-  const settings = { command: app, orders, basePort, seed, durationMs };
-  const judged = await breakApp(settings, report, signal);
+  const judged = await breakApp({ ...options, seed }, report, signal);
   if (judged === null) return exitStatus.interrupted;
   const { lines, ...result } = judged;
   await terminal.print(json ? JSON.stringify({ seed, ...result }) : lines.join("\n"));

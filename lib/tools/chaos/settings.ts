@@ -3,18 +3,20 @@
 import { TrilogError } from "../../base/errors.ts";
 import { suggestion } from "../../base/suggest.ts";
 
-export const FAULT_NAMES = [
-  "kill",
-  "pause",
-  "partition",
-  "one-way",
-  "power",
-  "slow-disk",
-  "disk-full",
-  "io-error",
-  "clock",
-] as const;
-export type FaultName = (typeof FAULT_NAMES)[number];
+/** The kinds of faults, and how a verdict counts each. */
+export const FAULT_NOUNS = {
+  "kill": "kill",
+  "pause": "pause",
+  "partition": "partition",
+  "one-way": "one-way cut",
+  "power": "power cut",
+  "slow-disk": "slow disk",
+  "disk-full": "full disk",
+  "io-error": "disk error",
+  "clock": "clock jump",
+} as const;
+export type FaultName = keyof typeof FAULT_NOUNS;
+export const FAULT_NAMES = Object.keys(FAULT_NOUNS) as readonly FaultName[];
 
 export const WORKLOAD_NAMES = ["bank", "register", "queue"] as const;
 export type WorkloadName = (typeof WORKLOAD_NAMES)[number];

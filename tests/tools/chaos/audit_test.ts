@@ -57,13 +57,7 @@ Deno.test("the openings and the last reads of a run have to be answered", async 
       const answer = answers.length > 1 ? answers.shift() : answers[0];
       return Promise.resolve({ code: null, quit: false, show: () => JSON.stringify(answer) });
     };
-    return new Terminal({
-      line,
-      words: line,
-      unreadable: () => {
-        throw new Error();
-      },
-    });
+    return new Terminal({ line });
   };
   const clients = new Clients(history, new Prng(1), []);
   const read: Request = {
@@ -77,10 +71,8 @@ Deno.test("the openings and the last reads of a run have to be answered", async 
   await clients.demand("reader", terminalOf(refusal, { ok: true, value: "1" }), read);
   await clients.demand("reader", terminalOf({ ok: false, code: "no_such_key" }), read);
   const answers = history.events.filter(({ type }) => type !== "invoke");
-  assertEquals(answers.map(({ type, value }) => [type, value]), [["fail", null], ["ok", "1"], [
-    "ok",
-    null,
-  ]]);
+  const outcomes = answers.map(({ type, value }) => [type, value]);
+  assertEquals(outcomes, [["fail", null], ["ok", "1"], ["ok", null]]);
   const silent = () => clients.demand("reader", terminalOf(refusal), read, 0);
   await assertRejects(silent, Error, 'Cannot go on: "get k" was not answered');
 
