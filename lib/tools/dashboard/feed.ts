@@ -3,6 +3,7 @@
  * then as changes. Without a page nothing is asked and nothing is kept.
  */
 
+import { unlessAborted } from "../../base/abort.ts";
 import { sleep } from "../../base/clock.ts";
 import type { Json } from "../../queue/http/message.ts";
 import { Changing } from "./changes.ts";
@@ -35,7 +36,8 @@ export class Feed {
   /** The newest changes, by their numbers. */
   private readonly events: { readonly id: number; readonly text: string }[] = [];
   private lastId = 0;
-  private readonly waiting = new Set<() => void>();
+  /** Resolves with the next event. */
+  private news = Promise.withResolvers<void>();
   private watchers = 0;
   private leftMs = -Infinity;
   private running = false;
@@ -59,7 +61,7 @@ export class Feed {
         known = newest;
         // More may have come, or the page may have gone, while it took the last part.
         const hasAll = known === null || known === this.lastId;
-        if (hasAll && !signal.aborted) await this.news(signal);
+        if (hasAll && !signal.aborted) await unlessAborted(this.news.promise, signal);
       }
     } finally {
       this.watchers -= 1;
@@ -67,26 +69,10 @@ export class Feed {
     }
   }
 
-  private news(signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const done = () => {
-        this.waiting.delete(done);
-        signal.removeEventListener("abort", done);
-        resolve();
-      };
-      this.waiting.add(done);
-      signal.addEventListener("abort", done);
-    });
-  }
-
   private snapshot(): string {
+    const { points, options: { name: by, clock } } = this;
     const entries = Object.fromEntries(this.shown);
-    return event("snapshot", this.lastId, {
-      by: this.options.name,
-      nowMs: this.options.clock.wallMs(),
-      entries,
-      points: this.points,
-    });
+    return event("snapshot", this.lastId, { by, nowMs: clock.wallMs(), entries, points });
   }
 
   private async run(): Promise<void> {
@@ -128,15 +114,12 @@ export class Feed {
     if (this.points.length > MOST_POINTS) this.points.shift();
     if (changes === null && point === null) return;
     this.lastId += 1;
-    const text = event("changes", this.lastId, {
-      nowMs: clock.wallMs(),
-      set: changes?.set ?? {},
-      gone: changes?.gone ?? [],
-      point,
-    });
+    const { set, gone } = changes ?? { set: {}, gone: [] };
+    const text = event("changes", this.lastId, { nowMs: clock.wallMs(), set, gone, point });
     this.events.push({ id: this.lastId, text });
     if (this.events.length > MOST_EVENTS) this.events.shift();
-    for (const done of [...this.waiting]) done();
+    this.news.resolve();
+    this.news = Promise.withResolvers();
   }
 }
 

@@ -3,16 +3,16 @@
 import app from "./page/app.js" with { type: "text" };
 import findings from "./page/findings.js" with { type: "text" };
 import frame from "./page/frame.js" with { type: "text" };
-import groupApp from "./page/group_app.js" with { type: "text" };
+import group_app from "./page/group_app.js" with { type: "text" };
 import style from "./page/dashboard.css" with { type: "text" };
-import feedWorker from "./page/feed_worker.js" with { type: "text" };
+import feed_worker from "./page/feed_worker.js" with { type: "text" };
 import groups from "./page/groups.js" with { type: "text" };
 import icon from "./page/icon.svg" with { type: "text" };
 import page from "./page/index.html" with { type: "text" };
 import messages from "./page/messages.js" with { type: "text" };
 import server from "./page/server.js" with { type: "text" };
 import table from "./page/table.js" with { type: "text" };
-import topicBars from "./page/topic_bars.js" with { type: "text" };
+import topic_bars from "./page/topic_bars.js" with { type: "text" };
 import history from "./page/history.js" with { type: "text" };
 import past from "./page/past.js" with { type: "text" };
 import timeline from "./page/timeline.js" with { type: "text" };
@@ -27,31 +27,10 @@ import work from "./page/work.js" with { type: "text" };
 import type { Route } from "../../queue/http/exchange.ts";
 import { SHARED_FILES } from "../web/files.ts";
 
-const FILES: Readonly<Record<string, string>> = {
-  "app.js": app,
-  "dashboard.css": style,
-  "feed_worker.js": feedWorker,
-  "findings.js": findings,
-  "frame.js": frame,
-  "group_app.js": groupApp,
-  "groups.js": groups,
-  "icon.svg": icon,
-  "messages.js": messages,
-  "server.js": server,
-  "table.js": table,
-  "topic_bars.js": topicBars,
-  "history.js": history,
-  "past.js": past,
-  "timeline.js": timeline,
-  "operations.js": operations,
-  "preact.js": preact,
-  "overview.js": overview,
-  "parts.js": parts,
-  "raft.js": raft,
-  "store.js": store,
-  "topics.js": topics,
-  "work.js": work,
-};
+/** The modules, each under the name of its file: the shell of the pages, their views, and parts. */
+const SHELL = { app, group_app, frame, feed_worker, store, preact };
+const VIEWS = { overview, server, topics, groups, work, messages, raft, history, operations };
+const PARTS = { parts, table, findings, past, timeline, topic_bars };
 
 const TYPES: Readonly<Record<string, string>> = {
   css: "text/css; charset=utf-8",
@@ -69,20 +48,17 @@ export type PageModule = "app.js" | "group_app.js";
 
 /** The page, which begins with `module`, comes first: `GET /` of a browser is answered with it. */
 export function fileRoutes(module: PageModule = "app.js"): Route[] {
+  const modules = Object.entries({ ...SHELL, ...VIEWS, ...PARTS });
   return [
-    fileRoute("/dashboard", "html", page.replace("app.js", module)),
-    ...Object.entries(SHARED_FILES).map(([path, text]) => fileRoute(path, extensionOf(path), text)),
-    ...Object.entries(FILES).map(([name, text]) =>
-      fileRoute(`/dashboard/${name}`, extensionOf(name), text)
-    ),
+    fileRoute("/dashboard", page.replace("app.js", module), "html"),
+    fileRoute("/dashboard/dashboard.css", style),
+    fileRoute("/dashboard/icon.svg", icon),
+    ...Object.entries(SHARED_FILES).map(([path, text]) => fileRoute(path, text)),
+    ...modules.map(([name, text]) => fileRoute(`/dashboard/${name}.js`, text)),
   ];
 }
 
-function extensionOf(path: string): string {
-  return path.slice(path.lastIndexOf(".") + 1);
-}
-
-function fileRoute(path: string, extension: string, body: string): Route {
+function fileRoute(path: string, body: string, extension = path.split(".").at(-1)!): Route {
   const headers = {
     "content-type": TYPES[extension],
     "content-security-policy": POLICY,

@@ -1,7 +1,6 @@
 /** The page of one node of a bank or a key-value store: its Raft group as all of its nodes see it. */
 
-import { explainMembers } from "../explain/reading.ts";
-import type { AskServer } from "../explain/reading.ts";
+import { type AskServer, explainMembers } from "../explain/reading.ts";
 import type { NodeState } from "../explain/group.ts";
 import { CLUSTER } from "../../queue/access/access.ts";
 import type { Route } from "../../queue/http/exchange.ts";

@@ -11,8 +11,7 @@ import {
 } from "../../queue/protocol/mod.ts";
 import { Feed, type FeedOptions } from "./feed.ts";
 import { fileRoutes } from "./files.ts";
-import { searchRoute } from "./message_search.ts";
-import { messagesRoute } from "./messages.ts";
+import { messagesRoute, searchRoute } from "./messages.ts";
 import { operationsRoute } from "./operations.ts";
 import { queueGroups, raftRoute } from "./raft.ts";
 import { viewRoute } from "./route.ts";
@@ -126,7 +125,7 @@ function historyRoute({ managers: own, clock }: Pick<Client, "managers" | "clock
     );
     return {
       moments: moments.map(({ timeMs, seen }) => ({ timeMs, ...JSON.parse(seen) })),
-      acts: acts?.map((act) => ({ ...act })) ?? null,
+      acts,
     };
   });
 }

@@ -15,54 +15,38 @@ const MOST_TOPICS = 20;
 const MOST_GROUPS = 5;
 const LEAST_BEHIND_MS = 10_000;
 
-export function momentOf(
-  evidence: Evidence,
-): Required<Pick<Moment, "said" | "servers" | "topics">> {
-  const { status } = evidence;
+export function momentOf(evidence: Evidence): Moment {
   const [{ level, text }] = explainCluster(evidence);
-  const managers = status.managers.map((manager) =>
-    [
-      manager.id,
-      [isSilent(manager) ? "gone" : "alive", Number(manager.role === "leader"), 0] as const,
-    ] as const
-  );
+  const troubled = [...healthOfTopics(evidence)].filter(([, one]) => one.weak + one.stopped > 0)
+    .sort(([, left], [, right]) => right.stopped - left.stopped || right.weak - left.weak)
+    .slice(0, MOST_TOPICS)
+    .map(([topic, { partitions, weak, stopped }]) => [topic, [partitions, weak, stopped]]);
+  return {
+    said: [level, text],
+    servers: serversOf(evidence),
+    topics: Object.fromEntries(troubled),
+  };
+}
+
+function serversOf(evidence: Evidence): Record<string, ServerMoment> {
+  const { status } = evidence;
+  const servers: Record<string, ServerMoment> = {};
+  for (const manager of status.managers) {
+    const leads = Number(manager.role === "leader");
+    servers[manager.id] = [isSilent(manager) ? "gone" : "alive", leads, 0];
+  }
   const damaged = damagedReplicas(status);
   const led = Map.groupBy(status.partitions.filter(isOfUsers), ({ leader }) => leader);
-  const brokers = status.brokers.map((broker) => {
+  for (const broker of status.brokers) {
     const { id, replicaId } = broker;
     const isSlow = brokerState(broker, status, false) === "slow";
     const state = absenceOf(id, evidence) ?? (isSlow ? "slow" : "alive");
     // Partitions hear of another leader, or of none, a little later.
     const leads = state === "gone" || state === "silent" ? 0 : led.get(replicaId)?.length ?? 0;
-    return [id, [state, leads, damaged.get(replicaId) ?? 0] as const] as const;
-  });
-  const troubled = [...healthOfTopics(evidence)].filter(([, { weak, stopped }]) =>
-    weak + stopped > 0
-  )
-    .sort(([, left], [, right]) => right.stopped - left.stopped || right.weak - left.weak)
-    .slice(0, MOST_TOPICS);
-  return {
-    said: [level, text],
-    servers: joined(managers, brokers),
-    topics: Object.fromEntries(
-      troubled.map((
-        [topic, { partitions, weak, stopped }],
-      ) => [topic, [partitions, weak, stopped]]),
-    ),
-  };
-}
-
-/** A server that is both a manager and a broker has one name for both. */
-function joined(
-  ...parts: readonly (readonly (readonly [id: string, ServerMoment])[])[]
-): Record<string, ServerMoment> {
-  const servers: Record<string, ServerMoment> = {};
-  for (const [id, moment] of parts.flat()) {
-    const [state, leads, repairs] = servers[id] ?? moment;
-    const isSecond = servers[id] !== undefined;
-    servers[id] = isSecond
-      ? [state === "alive" ? moment[0] : state, leads + moment[1], repairs + moment[2]]
-      : [state, leads, repairs];
+    // A server that is both a manager and a broker has one name for both.
+    const [asManager, ledAsManager] = servers[id] ?? ["alive", 0];
+    const worse = asManager === "alive" ? state : asManager;
+    servers[id] = [worse, ledAsManager + leads, damaged.get(replicaId) ?? 0];
   }
   return servers;
 }
@@ -90,12 +74,10 @@ export function newsIn(moment: Moment, before: Moment | null): Moment {
 /** The groups that are furthest behind. */
 export function behindOf(lags: readonly Omit<GroupLag, "trend">[]): Record<string, number> {
   const long = lags.filter(({ waitedMs }) => (waitedMs ?? 0) >= LEAST_BEHIND_MS)
-    .sort((left, right) => right.waitedMs! - left.waitedMs!);
-  return Object.fromEntries(
-    long.slice(0, MOST_GROUPS).map((
-      { group, topic, waitedMs },
-    ) => [`${group} ${topic}`, Math.round(waitedMs!)]),
-  );
+    .sort((left, right) => right.waitedMs! - left.waitedMs!)
+    .slice(0, MOST_GROUPS)
+    .map(({ group, topic, waitedMs }) => [`${group} ${topic}`, Math.round(waitedMs!)]);
+  return Object.fromEntries(long);
 }
 
 /** Whether there is more to keep than other words: these may count seconds. */

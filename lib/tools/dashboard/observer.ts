@@ -9,7 +9,7 @@ import type { Logger } from "../../base/logger.ts";
 import { raftGroup } from "../../queue/broker/hosting_notes.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { workGroups } from "../../queue/client/work_groups.ts";
-import type { Json } from "../../queue/http/message.ts";
+import type { JsonFields } from "../../queue/http/message.ts";
 import {
   type ClusterStatus,
   type GroupSummary,
@@ -34,11 +34,6 @@ const PAST_MS = 60_000;
 /** Percentiles are those of so many looks: there are seconds without a commit. */
 const MOST_LOOKS = 15;
 
-interface Server {
-  readonly id: string;
-  readonly address: string;
-}
-
 /** One look at a server: when it answered, and what it counted. */
 interface Look {
   readonly atMs: number;
@@ -46,9 +41,7 @@ interface Look {
 }
 
 /** Sums over all servers at one moment. */
-export interface Point {
-  readonly [name: string]: Json;
-}
+export type Point = JsonFields;
 
 export interface ObserverOptions {
   readonly client: Client;
@@ -69,7 +62,6 @@ export class Observer {
   private work: Seen["work"] = [];
   private stuck: Evidence["stuck"] = new Map();
   private readonly contacts = new Map<string, Contact & { readonly atMs: number }>();
-  private readonly asking = new Set<string>();
   /** The last looks at each server, the newest last. */
   private readonly looks = new Map<string, readonly Look[]>();
   private readonly lags = new GroupLags();
@@ -90,7 +82,9 @@ export class Observer {
     this.lookedMs = clock.monotonicMs();
     this.looking.begin(() => this.lookAtManagers());
     const { managers, brokers } = this.status ?? { managers: [], brokers: [] };
-    for (const server of [...managers, ...brokers]) void this.lookAt(server);
+    for (const { id, address } of [...managers, ...brokers]) {
+      this.looking.begin(() => this.lookAt(id, address), id);
+    }
   }
 
   /** What is seen now; null where nothing is new since the last call. */
@@ -103,16 +97,9 @@ export class Observer {
       [...this.contacts].map(([id, contact]) => [id, { ...contact, ageMs: nowMs - contact.atMs }]),
     );
     const lags = this.lags.at(nowMs, this.ledPartitions(status));
-    const living = ofLivingGroups(lags, groups);
     const { directories, pages } = this;
-    const evidence = evidenceOf(status, {
-      stale,
-      contacts,
-      stuck,
-      lags: living,
-      directories,
-      pages,
-    });
+    const known = { stale, contacts, stuck, directories, pages };
+    const evidence = evidenceOf(status, { ...known, lags: ofLivingGroups(lags, groups) });
     const figures = this.figures();
     return { evidence, atMs, groups, work, lags, figures, groupOf: raftGroup, rates };
   }
@@ -151,11 +138,8 @@ export class Observer {
 
   /** Partitions whose leader answers, as `TOPIC/PARTITION`. */
   private ledPartitions({ brokers, partitions }: ClusterStatus): Set<string> {
-    const answering = new Set(
-      brokers.flatMap(({ id, replicaId }) =>
-        this.contacts.get(id)?.failure === null ? [replicaId] : []
-      ),
-    );
+    const heard = brokers.filter(({ id }) => this.contacts.get(id)?.failure === null);
+    const answering = new Set(heard.map(({ replicaId }) => replicaId));
     const led = partitions.filter(({ leader }) => leader !== null && answering.has(leader));
     return new Set(led.map(({ topic, partition }) => `${topic}/${partition}`));
   }
@@ -174,9 +158,7 @@ export class Observer {
   }
 
   /** Asks one server for its counts. A process that has ended refuses at once. */
-  private async lookAt({ id, address }: Server): Promise<void> {
-    if (this.asking.has(id)) return;
-    this.asking.add(id);
+  private async lookAt(id: string, address: string): Promise<void> {
     const { client, clock } = this.options;
     let failure: string | null = null;
     let freeBytes: number | null = null;
@@ -197,7 +179,6 @@ export class Observer {
       this.looks.delete(id);
     }
     this.contacts.set(id, { failure, freeBytes, groups, ageMs: 0, atMs: clock.monotonicMs() });
-    this.asking.delete(id);
     this.hasNews = true;
   }
 
@@ -206,30 +187,20 @@ export class Observer {
       const [before, now] = [looks[0].counters, looks.at(-1)!.counters];
       const p99 = (name: "syncs" | "commits") =>
         percentileMs([{ before: before[name], now: now[name] }], 0.99);
-      const { version, freeBytes, behind } = now;
-      return [id, {
-        syncP99Ms: p99("syncs"),
-        commitP99Ms: p99("commits"),
-        version,
-        freeBytes,
-        behind,
-      }];
+      return [id, { ...now, syncP99Ms: p99("syncs"), commitP99Ms: p99("commits") }];
     }));
   }
 
   /** What all servers did since the look before, as a point of the plots. */
   point({ lags, evidence }: Seen): Point {
     const looks = [...this.looks.values()].map((all) => [all.at(-2) ?? all[0], all.at(-1)!]);
+    const sum = (of: (before: Look, now: Look) => number) =>
+      looks.reduce((sum, [before, now]) => sum + Math.max(0, of(before, now)), 0);
     const perSecond = (name: "producedMessages" | "producedBytes" | "fetchedBytes") =>
-      Math.round(looks.reduce((sum, [before, now]) => {
-        const grown = Math.max(0, now.counters[name] - before.counters[name]);
-        return sum + grown * 1_000 / Math.max(1, now.atMs - before.atMs);
-      }, 0));
-    const changes = looks.reduce(
-      (sum, [before, now]) =>
-        sum + Math.max(0, now.counters.leaderChanges - before.counters.leaderChanges),
-      0,
-    );
+      Math.round(sum((before, now) => {
+        const grown = now.counters[name] - before.counters[name];
+        return grown * 1_000 / Math.max(1, now.atMs - before.atMs);
+      }));
     const commits = looks.map(([before, now]) => ({
       before: before.counters.commits,
       now: now.counters.commits,
@@ -240,7 +211,9 @@ export class Observer {
       bytesIn: perSecond("producedBytes"),
       bytesOut: perSecond("fetchedBytes"),
       commitP99Ms: percentileMs(commits, 0.99),
-      leaderChanges: changes,
+      leaderChanges: sum((before, now) =>
+        now.counters.leaderChanges - before.counters.leaderChanges
+      ),
       waitedMs: longestWait(evidence.lags ?? []),
       waits: waitsByGroup(lags),
     };

@@ -4,14 +4,13 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import type { ManagerRequests } from "../../queue/access/delegation.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { TopicPartition } from "../../queue/client/consumer_options.ts";
 import { resetGroup } from "../../queue/client/group_offsets.ts";
 import type { Exchange, Route } from "../../queue/http/exchange.ts";
 import { success } from "../../queue/http/message.ts";
-import type { Parameters } from "../../queue/http/parameters.ts";
 import {
+  type ClusterStatus,
   clusterStatusMethod,
   drainBrokerMethod,
   movePartitionMethod,
@@ -27,7 +26,7 @@ interface Operation {
   readonly effect: string;
   /** The managers would refuse it as things are. */
   readonly isRefused?: boolean;
-  run(leftMs: number): Promise<string>;
+  run(): Promise<string>;
 }
 
 export function operationsRoute(client: Client): Route {
@@ -45,18 +44,15 @@ export function operationsRoute(client: Client): Route {
       const { effect, isRefused = false } = operation;
       const command = copied(operation.command, (await client.refresh(leftMs())).managers);
       if (parameters.flag("preview")) return success({ command, effect, isRefused });
-      return success({ command, message: await operation.run(leftMs()) });
+      return success({ command, message: await operation.run() });
     },
   };
 }
 
 /** What an operation is made from. */
-interface Asked {
+interface Asked extends Pick<Exchange, "managers" | "parameters" | "leftMs"> {
   readonly client: Client;
-  readonly managers: ManagerRequests;
-  readonly parameters: Parameters;
   readonly requestId: string;
-  readonly leftMs: () => number;
 }
 
 /** By their names in requests. */
@@ -65,7 +61,7 @@ const OPERATIONS: Readonly<Record<string, (asked: Asked) => Operation | Promise<
     const broker = asked.parameters.text("broker");
     return {
       command: `trilog cluster drain ${broker}`,
-      ...await drainEffect(asked.client, broker, asked.leftMs()),
+      ...drainEffect(await statusOf(asked), broker),
       run: setDraining(asked, broker, true),
     };
   },
@@ -77,19 +73,19 @@ const OPERATIONS: Readonly<Record<string, (asked: Asked) => Operation | Promise<
       run: setDraining(asked, broker, false),
     };
   },
-  rebalance: ({ managers }) => ({
+  rebalance: ({ managers, leftMs }) => ({
     command: "trilog cluster rebalance",
     effect: "Replicas and leaders are evened out over the brokers, four partitions at a time. " +
       "Producing and consuming go on.",
-    run: async (leftMs) => {
-      const { moving, planned } = await managers.request(rebalanceMethod, null, leftMs);
+    run: async () => {
+      const { moving, planned } = await managers.request(rebalanceMethod, null, leftMs());
       return `${moving} partitions are moving, ${planned} are planned`;
     },
   }),
   async lead(asked) {
     const place = placeOf(asked);
     const broker = asked.parameters.text("broker");
-    const brokers = await replicasLedBy(asked.client, place, broker, asked.leftMs());
+    const brokers = replicasLedBy(await statusOf(asked), place, broker);
     return moveTo(asked, place, brokers, {
       effect: `${broker} becomes the leader of ${labelOf(place)} within a few seconds. ` +
         "Nothing is copied; producing and consuming go on.",
@@ -125,9 +121,9 @@ const OPERATIONS: Readonly<Record<string, (asked: Asked) => Operation | Promise<
   },
 };
 
-function setDraining({ managers, requestId }: Asked, broker: string, draining: boolean) {
-  return async (leftMs: number) => {
-    await managers.request(drainBrokerMethod, { requestId, broker, draining }, leftMs);
+function setDraining({ managers, requestId, leftMs }: Asked, broker: string, draining: boolean) {
+  return async () => {
+    await managers.request(drainBrokerMethod, { requestId, broker, draining }, leftMs());
     return `${broker} is ${draining ? "being emptied" : "in use again"}`;
   };
 }
@@ -142,7 +138,7 @@ function labelOf({ topic, partition }: TopicPartition): string {
 
 /** Places a partition on these brokers, the leader first. */
 function moveTo(
-  { managers, requestId }: Asked,
+  { managers, requestId, leftMs }: Asked,
   place: TopicPartition,
   brokers: readonly string[],
   { effect, done }: { readonly effect: string; readonly done: string },
@@ -150,22 +146,20 @@ function moveTo(
   return {
     command: `trilog cluster move ${labelOf(place)} --to ${brokers.join()}`,
     effect,
-    run: async (leftMs) => {
-      await managers.request(movePartitionMethod, { requestId, ...place, brokers }, leftMs);
+    run: async () => {
+      await managers.request(movePartitionMethod, { requestId, ...place, brokers }, leftMs());
       return done;
     },
   };
 }
 
+function statusOf({ client, leftMs }: Asked): Promise<ClusterStatus> {
+  return client.managers.request(clusterStatusMethod, { consistency: "linearizable" }, leftMs());
+}
+
 /** The brokers of a partition, with the one that is to lead first. */
-async function replicasLedBy(
-  client: Client,
-  { topic, partition }: TopicPartition,
-  broker: string,
-  leftMs: number,
-): Promise<readonly string[]> {
-  const request = { consistency: "linearizable" } as const;
-  const status = await client.managers.request(clusterStatusMethod, request, leftMs);
+function replicasLedBy(status: ClusterStatus, place: TopicPartition, broker: string): string[] {
+  const { topic, partition } = place;
   const row = partitionRows(status, topic).find((one) => one.partition === partition);
   const refuse = (code: "no_such_partition" | "invalid_argument", state: string) =>
     new TrilogError(code, `Cannot give ${topic}/${partition} another leader: ${state}`);
@@ -177,15 +171,8 @@ async function replicasLedBy(
 }
 
 /** What the cluster would be without the broker, which is what draining it leads to. */
-async function drainEffect(
-  client: Client,
-  broker: string,
-  leftMs: number,
-): Promise<Pick<Operation, "effect" | "isRefused">> {
-  const request = { consistency: "linearizable" } as const;
-  const status = await client.managers.request(clusterStatusMethod, request, leftMs);
+function drainEffect(status: ClusterStatus, broker: string): Omit<Operation, "command" | "run"> {
   const found = status.brokers.find(({ id }) => id === broker);
-
   // Refuses unknown names.
   explainLoss([broker], evidenceOf(status));
   const others = status.brokers.filter(({ id, alive, draining }) =>

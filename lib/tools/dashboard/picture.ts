@@ -10,14 +10,8 @@ import type {
 } from "../../queue/protocol/mod.ts";
 import { explainCluster } from "../explain/cluster.ts";
 import { bootstrapWords, copied } from "../explain/wording.ts";
-import {
-  brokerState,
-  clusterState,
-  isOfUsers,
-  isSilent,
-  partitionRows,
-} from "../explain/cluster_state.ts";
-import type { Evidence, GroupLag, Level } from "../explain/evidence.ts";
+import { brokerState, isOfUsers, isSilent, partitionRows } from "../explain/cluster_state.ts";
+import type { Evidence, GroupLag } from "../explain/evidence.ts";
 import { healthOfTopics } from "../explain/topic_health.ts";
 import { absenceOf } from "../explain/outage.ts";
 import type { Picture } from "./changes.ts";
@@ -56,7 +50,7 @@ export function pictureOf(seen: Seen, servedBy: string, operations: boolean): Pi
     : status.managers.find(({ role }) => role === "leader")?.id ?? servedBy;
   picture.set("cluster", {
     id: status.clusterId,
-    level: worst(findings[0].level, clusterState(status, stale)),
+    level: stale ? "trouble" : findings[0].level,
     stale,
     source,
     operations,
@@ -196,8 +190,4 @@ function roundedMoment(atMs: number): number {
 /** To half a second, so that a picture changes only when something was heard. */
 function heardAt(atMs: number, silentMs: number | null): number | null {
   return silentMs === null ? null : Math.round((atMs - silentMs) / 500) * 500;
-}
-
-function worst(level: Level, state: string): string {
-  return state === "no_quorum" ? "trouble" : level;
 }

@@ -7,7 +7,7 @@ import type { Client } from "../../queue/client/client.ts";
 import type { Route } from "../../queue/http/exchange.ts";
 import { metadataMethod } from "../../queue/protocol/mod.ts";
 import type { Json } from "../../queue/http/message.ts";
-import { type RaftView, raftViewMethod } from "../../consensus/node/raft_view.ts";
+import { raftViewMethod } from "../../consensus/node/raft_view.ts";
 import { type AskServer, contactFailure } from "../explain/reading.ts";
 import { viewRoute } from "./route.ts";
 
@@ -40,9 +40,9 @@ export function raftRoute(find: (subject: string) => Promise<GroupPlace>, ask: A
       const request = { group, after: Math.max(0, Math.floor(known.get(name) ?? 0)) };
       try {
         const view = await ask(address, raftViewMethod, request, ANSWER_MS);
-        return view === null
-          ? { name, failure: "it has no replica of this group" }
-          : { name, failure: null, ...jsonOf(view, withWords) };
+        if (view === null) return { name, failure: "it has no replica of this group" };
+        const entries = view.entries.map((entry) => withWords ? entry : { ...entry, text: "" });
+        return { name, failure: null, ...view, entries };
       } catch (thrown) {
         return { name, failure: contactFailure(thrown) ?? "it refused to answer" };
       }
@@ -51,27 +51,13 @@ export function raftRoute(find: (subject: string) => Promise<GroupPlace>, ask: A
   });
 }
 
-function jsonOf({ nodes, progress, entries, events, ...rest }: RaftView, withWords: boolean) {
-  const plain = <T extends object>(list: readonly T[]) => list.map((one) => ({ ...one }));
-  return {
-    ...rest,
-    nodes: plain(nodes),
-    progress: plain(progress),
-    entries: plain(entries).map((entry) => withWords ? entry : { ...entry, text: "" }),
-    events: plain(events),
-  };
-}
-
 /** The groups of a queue cluster: `managers`, or `TOPIC/PARTITION`. */
 export function queueGroups(client: Client, managersGroup: string) {
   return async (subject: string): Promise<GroupPlace> => {
     // Also a manager without a majority may say where the servers are.
     const request = { topics: null, consistency: "stale" } as const;
-    const { managers, brokers, topics } = await client.managers.request(
-      metadataMethod,
-      request,
-      PLACES_MS,
-    );
+    const metadata = await client.managers.request(metadataMethod, request, PLACES_MS);
+    const { managers, brokers, topics } = metadata;
     if (subject === "managers") {
       const servers = managers.map(({ id, address }) => ({ name: id, address }));
       return { group: managersGroup, topic: CLUSTER, servers };
@@ -80,16 +66,12 @@ export function queueGroups(client: Client, managersGroup: string) {
     const found = topics.find(({ name }) => name === subject.slice(0, slash))
       ?.partitions.find(({ partition }) => partition === Number(subject.slice(slash + 1)));
     if (found === undefined) {
-      throw new TrilogError(
-        "no_such_partition",
-        `Cannot show ${subject}: there is no such partition`,
-      );
+      const state = "there is no such partition";
+      throw new TrilogError("no_such_partition", `Cannot show ${subject}: ${state}`);
     }
-    const servers = found.replicas.flatMap((id) => {
-      const broker = brokers.find(({ replicaId }) => replicaId === id);
-      return broker === undefined ? [] : [{ name: broker.id, address: broker.address }];
-    });
-    servers.sort((a, b) => a.name < b.name ? -1 : 1);
+    const servers = brokers.filter(({ replicaId }) => found.replicas.includes(replicaId))
+      .map(({ id, address }) => ({ name: id, address }))
+      .sort((a, b) => a.name < b.name ? -1 : 1);
     return { group: raftGroup(found), topic: subject.slice(0, slash), servers };
   };
 }

@@ -36,6 +36,7 @@ export interface RecorderOptions {
 
 export class Recorder {
   private readonly timer: Timer;
+  private readonly ask: AskServer;
   private looking = false;
   private partitions = 0;
   private kept: Moment | null = null;
@@ -47,9 +48,11 @@ export class Recorder {
   private readonly pages = new Map<string, string>();
   private lags: readonly GroupLag[] = [];
   private behind: Past["behind"] = null;
-  private ends: Ends | null = null;
+  /** End offsets of the users' partitions at `figuresMs`, by Raft group. */
+  private ends: ReadonlyMap<string, number> | null = null;
 
   constructor(private readonly options: RecorderOptions) {
+    this.ask = options.client.askServer.bind(options.client);
     const pauseMs = () => Math.max(LOOK_MS, this.partitions * LOOK_MS_PER_PARTITION);
     this.timer = every(options.clock, pauseMs, () => this.begin());
   }
@@ -82,10 +85,8 @@ export class Recorder {
     const figures = isFull ? await this.count(status, nowMs) : {};
     const contacts = isFull ? this.contacts : await this.contactsNow(status);
     const seen = momentOf(evidenceOf(status, { contacts, lags: this.lags }));
-    const [directories, pages] = [this.directories, this.pages].map((one) =>
-      Object.fromEntries(one)
-    );
-    const moment = { ...seen, directories, pages };
+    const directories = Object.fromEntries(this.directories);
+    const moment = { ...seen, directories, pages: Object.fromEntries(this.pages) };
     if (nowMs - this.wholeMs >= WHOLE_MS) this.kept = null;
     const news = newsIn(moment, this.kept);
     const isDue = isEvent(news, this.kept) && nowMs - this.keptMs >= LEAST_PAUSE_MS;
@@ -108,14 +109,8 @@ export class Recorder {
     return new Map([...heard, ...await readContacts({ managers: [], brokers: silent }, this.ask)]);
   }
 
-  private readonly ask: AskServer = (address, method, request, deadlineMs) =>
-    this.options.client.askServer(address, method, request, deadlineMs);
-
   /** What is kept once a minute. */
-  private async count(
-    status: ClusterStatus,
-    nowMs: number,
-  ): Promise<Pick<Moment, "rate" | "behind">> {
+  private async count(status: ClusterStatus, nowMs: number): Promise<Moment> {
     const request = { consistency: "stale" } as const;
     const [contacts, { groups }] = await Promise.all([
       readContacts(status, this.ask),
@@ -132,31 +127,15 @@ export class Recorder {
       if (directory !== null) this.directories.set(id, directory);
     }
     const before = this.ends;
-    this.ends = endsOf(status, nowMs);
+    const partitions = status.partitions.filter(isOfUsers);
+    this.ends = new Map(partitions.map(({ groupId, endOffset }) => [groupId, endOffset]));
+    const passedMs = nowMs - this.figuresMs;
     this.figuresMs = nowMs;
-    return before === null ? { behind } : { behind, rate: rateBetween(before, this.ends) };
+    if (before === null) return { behind };
+    let messages = 0;
+    for (const { groupId, endOffset, epoch } of partitions) {
+      messages += Math.max(0, messagesBetween(before.get(groupId) ?? 0, endOffset, epoch));
+    }
+    return { behind, rate: Number((messages * 1_000 / Math.max(1, passedMs)).toPrecision(3)) };
   }
-}
-
-/** Where users' partitions ended at a moment. */
-interface Ends {
-  readonly atMs: number;
-  readonly offsets: ReadonlyMap<string, Pick<ClusterStatus["partitions"][number], EndFields>>;
-}
-type EndFields = "endOffset" | "epoch";
-
-function endsOf({ partitions }: ClusterStatus, atMs: number): Ends {
-  const offsets = partitions.filter(isOfUsers)
-    .map(({ groupId, endOffset, epoch }) => [groupId, { endOffset, epoch }] as const);
-  return { atMs, offsets: new Map(offsets) };
-}
-
-/** Messages a second. */
-function rateBetween(before: Ends, now: Ends): number {
-  let messages = 0;
-  for (const [groupId, { endOffset, epoch }] of now.offsets) {
-    const from = before.offsets.get(groupId)?.endOffset ?? 0;
-    messages += Math.max(0, messagesBetween(from, endOffset, epoch));
-  }
-  return Number((messages * 1_000 / Math.max(1, now.atMs - before.atMs)).toPrecision(3));
 }

@@ -1,17 +1,11 @@
 import { assertEquals } from "@std/assert";
 import { Histogram, histogramSamples, type MetricFamily } from "../../../lib/base/metrics.ts";
 import { countersOf, percentileMs } from "../../../lib/tools/dashboard/counters.ts";
+import { gauge } from "./managers.ts";
 
 function families(times: Histogram): MetricFamily[] {
-  const family = { type: "gauge", help: "" } as const;
-  return [
-    { ...family, name: "trilog_commit_seconds", samples: histogramSamples(times) },
-    {
-      ...family,
-      name: "trilog_produced_messages_total",
-      samples: [{ suffix: "", labels: [], value: 70 }],
-    },
-  ];
+  const commits = { ...gauge("trilog_commit_seconds", 0), samples: histogramSamples(times) };
+  return [commits, gauge("trilog_produced_messages_total", 70)];
 }
 
 Deno.test("counters of a server are sums", () => {

@@ -3,32 +3,16 @@
 import { VirtualClock } from "../../virtual_time.ts";
 import { assert, assertEquals } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logger.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
-import { Client } from "../../../lib/queue/client/client.ts";
-import {
-  clusterStatusMethod,
-  listGroupsMethod,
-  metricsMethod,
-} from "../../../lib/queue/protocol/mod.ts";
+import type { Client } from "../../../lib/queue/client/client.ts";
 import { Feed } from "../../../lib/tools/dashboard/feed.ts";
 import { cluster, partition } from "../../queue/manager/status_fixture.ts";
+import { clientOf } from "./managers.ts";
 
 /** A cluster that gets a message with each look at it. */
 function busyClient(): Client {
   let endOffset = 0;
-  const call = (_: string, method: string): Promise<Packable> => {
-    if (method === clusterStatusMethod.name) {
-      endOffset += 1;
-      const partitions = [partition({ startOffset: 0, endOffset })];
-      return Promise.resolve(clusterStatusMethod.answer.encode(cluster({ partitions })));
-    }
-    return Promise.resolve(
-      method === listGroupsMethod.name
-        ? listGroupsMethod.answer.encode({ groups: [] })
-        : metricsMethod.answer.encode({ families: [] }),
-    );
-  };
-  return Client.unconnected({ bootstrap: ["m1:9001"], caller: { call } });
+  const grown = () => partition({ startOffset: 0, endOffset: endOffset += 1 });
+  return clientOf(() => cluster({ partitions: [grown()] }));
 }
 
 /** The feed of a manager of such a cluster, on virtual time. */
@@ -49,10 +33,8 @@ class Manager {
     return {
       next: async () => {
         const { value } = await this.clock.settle(page.next());
-        return [...(value ?? "").matchAll(/^event: (\w+)\nid: (\d+)$/gm)].map(([, kind, id]) => ({
-          kind,
-          id: Number(id),
-        }));
+        const events = (value ?? "").matchAll(/^event: (\w+)\nid: (\d+)$/gm);
+        return [...events].map(([, kind, id]) => ({ kind, id: Number(id) }));
       },
       [Symbol.dispose]: () => void page.return(),
     };

@@ -6,16 +6,13 @@ import { GroupLags } from "../../../lib/tools/dashboard/group_lags.ts";
 import { evidenceOf, type GroupLag } from "../../../lib/tools/explain/evidence.ts";
 import { explainLags, lagsIn, ofLivingGroups } from "../../../lib/tools/explain/lagging.ts";
 import { cluster } from "../../queue/manager/status_fixture.ts";
+import { gauge } from "./managers.ts";
 
 /** What the leader of `orders/PARTITION` counts of the group `billing`. */
 function families(partition: string, messages: number, seconds: number): MetricFamily[] {
-  const family = { type: "gauge", help: "" } as const;
   const labels = ["group", "billing", "topic", "orders", "partition", partition];
-  const samples = (value: number) => [{ suffix: "", labels, value }];
-  return [
-    { ...family, name: "trilog_group_lag", samples: samples(messages) },
-    { ...family, name: "trilog_group_lag_seconds", samples: samples(seconds) },
-  ];
+  const lag = gauge("trilog_group_lag", messages, labels);
+  return [lag, gauge("trilog_group_lag_seconds", seconds, labels)];
 }
 
 const behind = { group: "billing", topic: "orders" };

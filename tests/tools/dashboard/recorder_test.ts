@@ -5,50 +5,22 @@ import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
-import type { MetricFamily } from "../../../lib/base/metrics.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
-import { Client } from "../../../lib/queue/client/client.ts";
 import { noteMoment } from "../../../lib/queue/metadata/history.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
-import {
-  leadersMethod,
-  listGroupsMethod,
-  metadataMethod,
-  metricsMethod,
-} from "../../../lib/queue/protocol/mod.ts";
 import { Recorder } from "../../../lib/tools/dashboard/recorder.ts";
 import type { Moment } from "../../../lib/tools/explain/past.ts";
 import { clusterOf } from "../../queue/metadata/fixture.ts";
 import { broker, cluster, partition } from "../../queue/manager/status_fixture.ts";
-
-const info: MetricFamily = {
-  name: "trilog_data_info",
-  type: "gauge",
-  help: "",
-  samples: [{ suffix: "", labels: ["directory", "/data/b"], value: 1 }],
-};
+import { clientOf, gauge } from "./managers.ts";
 
 Deno.test("a quiet minute is short, and an event comes at once with what has changed", async () => {
   const clock = new VirtualClock();
   let status = cluster();
-  const answers: Readonly<Record<string, Packable>> = {
-    [listGroupsMethod.name]: listGroupsMethod.answer.encode({ groups: [] }),
-    [metricsMethod.name]: metricsMethod.answer.encode({ families: [info] }),
-    [leadersMethod.name]: leadersMethod.answer.encode({ leaders: [] }),
-    [metadataMethod.name]: metadataMethod.answer.encode({
-      clusterId: "c",
-      version: 1,
-      topics: [],
-      brokers: [],
-      managers: [],
-    }),
-  };
   const gone = new Set<string>();
-  const call = (address: string, method: string) =>
-    gone.has(address)
-      ? Promise.reject(new TrilogError("unavailable", "Cannot connect: Connection refused"))
-      : Promise.resolve(answers[method]);
-  const client = Client.unconnected({ bootstrap: ["m1:9001"], caller: { call } });
+  const client = clientOf(() => status, (address) => {
+    if (!gone.has(address)) return [gauge("trilog_data_info", 1, ["directory", "/data/b"])];
+    throw new TrilogError("unavailable", "Cannot connect: Connection refused");
+  });
   const kept: Moment[] = [];
   const recorder = new Recorder({
     clock,

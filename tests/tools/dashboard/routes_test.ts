@@ -11,9 +11,10 @@ import { HttpApi } from "../../../lib/queue/http/api.ts";
 import type { HttpRequest } from "../../../lib/queue/http/message.ts";
 import { dashboardRoutes } from "../../../lib/tools/dashboard/mod.ts";
 
-function newApi(operations: boolean): { api: HttpApi; client: Client } {
+function newApi(operations: boolean): HttpApi & Disposable {
   const client = Client.unconnected({ bootstrap: ["127.0.0.1:1"] });
   const clock = systemClock;
+  const manager = { client, clock, logger: silentLogger, name: "m1" };
   const api = new HttpApi({
     queue: client,
     managers: client.managers,
@@ -29,34 +30,19 @@ function newApi(operations: boolean): { api: HttpApi; client: Client } {
       ready: () => Promise.resolve(),
       metrics: () => Promise.resolve([]),
     },
-    pages: dashboardRoutes({
-      client,
-      clock,
-      logger: silentLogger,
-      name: "m1",
-      managersGroup: "metadata",
-      operations,
-    }),
+    pages: dashboardRoutes({ ...manager, managersGroup: "metadata", operations }),
   });
-  return { api, client };
+  return Object.assign(api, { [Symbol.dispose]: () => client.close() });
 }
 
 function ask(api: HttpApi, line: string, headers: HttpRequest["headers"] = {}) {
   const [method, path] = line.split(" ");
-  const { signal } = new AbortController();
-  return api.handle({
-    from: "127.0.0.1:1",
-    method,
-    path,
-    query: "",
-    headers,
-    body: new Uint8Array(),
-    signal,
-  });
+  const [body, { signal }] = [new Uint8Array(), new AbortController()];
+  return api.handle({ from: "127.0.0.1:1", method, path, query: "", headers, body, signal });
 }
 
 Deno.test("browsers get a page whose files are all there, without a token and from here only", async () => {
-  const { api, client } = newApi(false);
+  using api = newApi(false);
   const page = await ask(api, "GET /", { accept: "text/html,*/*" });
   assertEquals([page.status, page.headers["content-type"]], [200, "text/html; charset=utf-8"]);
   assert(page.headers["content-security-policy"].includes("default-src 'none'"));
@@ -78,11 +64,10 @@ Deno.test("browsers get a page whose files are all there, without a token and fr
   await follow(page.body);
   assert(seen.has("/dashboard/overview.js") && seen.has("/web/vendor/preact.js"), [...seen].join());
   assertEquals((await ask(api, "GET /")).status, 401, "the API itself needs the token");
-  client.close();
 });
 
 Deno.test("the stream needs the token or a session, operations also need their flag", async () => {
-  const { api, client } = newApi(false);
+  using api = newApi(false);
   assertEquals((await ask(api, "GET /dashboard/events")).status, 401);
   const authorization = "Bearer s3cret";
   const { headers } = await ask(api, "POST /session", { authorization });
@@ -100,11 +85,6 @@ Deno.test("the stream needs the token or a session, operations also need their f
   const stranger = `${cookie.slice(0, -1)}x`;
   assertEquals((await ask(api, "GET /dashboard/events", { cookie: stranger })).status, 401);
   assertEquals((await ask(api, "POST /dashboard/operation", { authorization })).status, 404);
-  client.close();
-  const allowed = newApi(true);
-  assertEquals(
-    (await ask(allowed.api, "POST /dashboard/operation", { authorization })).status,
-    400,
-  );
-  allowed.client.close();
+  using allowed = newApi(true);
+  assertEquals((await ask(allowed, "POST /dashboard/operation", { authorization })).status, 400);
 });

@@ -26,6 +26,17 @@ function evidence(more: Partial<ClusterStatus> = {}, rest: Partial<Evidence> = {
   return evidenceOf(cluster({ managers, ...more }), { ageMs: 40, ...rest });
 }
 
+const DEAD = { alive: false, lastHeartbeatMs: 14_000 };
+const RECOVER = `trilog cluster recover logs/0 --dry-run ${BOOTSTRAP}`;
+const START_B2 =
+  "trilog broker --id b2 --listen b2:9101 --managers m1:9001,m2:9001,m3:9001 --data DIR";
+
+/** Contacts by server: it answered, except as it is given. */
+function asked(servers: Readonly<Record<string, Partial<Contact>>>): Map<string, Contact> {
+  const answered = { failure: null, ageMs: 300, freeBytes: null };
+  return new Map(Object.entries(servers).map(([id, more]) => [id, { ...answered, ...more }]));
+}
+
 const texts = (findings: readonly Finding[]) => findings.map(({ level, text }) => [level, text]);
 const refused = (...ids: string[]): ReadonlyMap<string, Contact> =>
   new Map(ids.map((id) => [id, { failure: "Connection refused", ageMs: 300, freeBytes: null }]));
@@ -45,14 +56,11 @@ Deno.test("a broker that refuses connections is suspect before its heartbeats ar
 });
 
 Deno.test("a server that runs and is not heard is neither to be started nor to be replaced", () => {
-  const contacts = new Map(
-    ["m2", "b2"].map((id) => [id, { failure: null, ageMs: 300, freeBytes: null }]),
-  );
+  const contacts = asked({ m2: {}, b2: {} });
   const silent = { lastHeardMs: 14_000 };
-  const dead = { alive: false, lastHeartbeatMs: 14_000 };
   const found = evidence({
     managers: [leader, manager("m2", silent), manager("m3")],
-    brokers: [broker("b1"), broker("b2", dead), broker("b3")],
+    brokers: [broker("b1"), broker("b2", DEAD), broker("b3")],
   }, { contacts });
   const [ofManager] = explainSubject("m2", found);
   assertStringIncludes(
@@ -67,30 +75,19 @@ Deno.test("a server that runs and is not heard is neither to be started nor to b
 });
 
 Deno.test("a disk that is almost full is suspect, and a full one is trouble", () => {
-  const contacts = (freeBytes: number) =>
-    new Map([["b2", { failure: null, ageMs: 200, freeBytes }]]);
-  const level = (freeBytes: number) =>
-    explainCluster(evidence({}, { contacts: contacts(freeBytes) }))[0].level;
-  assertEquals([2 ** 31, 2 ** 29, 0].map(level), ["fine", "suspect", "trouble"]);
-  const [finding] = explainCluster(evidence({}, { contacts: contacts(300 * 2 ** 20) }));
+  const first = (freeBytes: number) =>
+    explainCluster(evidence({}, { contacts: asked({ b2: { freeBytes } }) }))[0];
+  const levels = [2 ** 31, 2 ** 29, 0].map((freeBytes) => first(freeBytes).level);
+  assertEquals(levels, ["fine", "suspect", "trouble"]);
+  const finding = first(300 * 2 ** 20);
   assertStringIncludes(finding.text, "The disk of b2 has 300MiB left");
   assertStringIncludes(finding.command!, "topic alter");
 });
 
 Deno.test("groups that will miss messages are named, one finding for each topic", () => {
-  const group = (kind: "beyond_end" | "losses", topic: string, partition: number) => ({
-    kind,
-    group: "g",
-    topic,
-    partition,
-    count: 10,
-  });
-  const groups = [
-    group("beyond_end", "t", 0),
-    group("beyond_end", "t", 1),
-    group("losses", "u", 0),
-  ];
-  const contacts = new Map([["b2", { failure: null, ageMs: 200, freeBytes: null, groups }]]);
+  const beyond = { kind: "beyond_end", group: "g", topic: "t", partition: 0, count: 10 } as const;
+  const lost = { ...beyond, kind: "losses", topic: "u" } as const;
+  const contacts = asked({ b2: { groups: [beyond, { ...beyond, partition: 1 }, lost] } });
   const findings = explainCluster(evidence({}, { contacts }));
   assertEquals(findings.map(({ level }) => level), ["suspect", "busy"]);
   assertStringIncludes(findings[0].text, "beyond the end of t/0 and t/1, and skips the next 20");
@@ -99,7 +96,7 @@ Deno.test("groups that will miss messages are named, one finding for each topic"
 });
 
 Deno.test("messages are not to be deleted for the disk of a manager", () => {
-  const contacts = new Map([["m2", { failure: null, ageMs: 200, freeBytes: 2 ** 29 }]]);
+  const contacts = asked({ m2: { freeBytes: 2 ** 29 } });
   const [{ subject, advice, command }] = explainCluster(evidence({}, { contacts }));
   assertEquals([subject, advice, command], ["m2", "Make room on it", null]);
 });
@@ -115,25 +112,24 @@ Deno.test("a broker with a damaged replica is not to be started again", () => {
   assertEquals(command, null);
   const [lost, recover] = advice("r-b2", "r-b3");
   assertStringIncludes(lost!, "the logs of the missing replicas are damaged");
-  assertEquals(recover, `trilog cluster recover logs/0 --dry-run ${BOOTSTRAP}`);
+  assertEquals(recover, RECOVER);
 });
 
 Deno.test("a dead broker names its partitions, and one without a majority how to recover it", () => {
-  const dead = { alive: false, lastHeartbeatMs: 14_000 };
-  const one = evidence({ brokers: [broker("b1"), broker("b2", dead), broker("b3")] });
+  const one = evidence({ brokers: [broker("b1"), broker("b2", DEAD), broker("b3")] });
   assertEquals(texts(explainCluster(one)), [
     [
       "trouble",
       "Broker b2 is dead; writes go on, and another failure would stop them for 1 of 1 partitions",
     ],
   ]);
-  const two = evidence({ brokers: [broker("b1"), broker("b2", dead), broker("b3", dead)] });
+  const two = evidence({ brokers: [broker("b1"), broker("b2", DEAD), broker("b3", DEAD)] });
   const lost = explainSubject("logs/0", two)[0];
   assertEquals(
     lost.text,
     "logs/0 has no majority: 2 of 3 replicas are needed, and b2 and b3 are missing",
   );
-  assertEquals(lost.command, `trilog cluster recover logs/0 --dry-run ${BOOTSTRAP}`);
+  assertEquals(lost.command, RECOVER);
 });
 
 Deno.test("a partition that lost a majority in the middle of a move is not on its way", async () => {
@@ -156,10 +152,7 @@ Deno.test("a partition that lost a majority in the middle of a move is not on it
   // b4 and b5 have other identities since they lost their files.
   const { level, text, fact, advice, command } = await look("b1", "b2", "b3");
   assertStringIncludes(advice!, "Start the missing brokers again on their data");
-  assertEquals([level, command], [
-    "trouble",
-    `trilog cluster recover logs/0 --dry-run ${BOOTSTRAP}`,
-  ]);
+  assertEquals([level, command], ["trouble", RECOVER]);
   assertEquals(
     text,
     "logs/0 has no majority in the middle of a move: 2 of 3 replicas are needed, and 2 " +
@@ -184,16 +177,15 @@ Deno.test("of managers that do not answer only the others count as left", () => 
 });
 
 Deno.test("a command is advised only where it can do what is needed", () => {
-  const dead = { alive: false, lastHeartbeatMs: 14_000 };
   const advice = (...alive: string[]) => {
-    const brokers = [broker("b2", dead), ...alive.map((id) => broker(id))];
+    const brokers = [broker("b2", DEAD), ...alive.map((id) => broker(id))];
     const found = evidence({ brokers });
     const [{ advice, command }] = explainSubject("b2", found);
     return [advice, command, explainLoss(["b1", "b3"], found)[0].advice];
   };
   assertEquals(advice("b1", "b3"), [
     "Start b2 again on its data",
-    "trilog broker --id b2 --listen b2:9101 --managers m1:9001,m2:9001,m3:9001 --data DIR",
+    START_B2,
     "Stop them one at a time",
   ]);
   const [toRebuild, drain, toStop] = advice("b1", "b3", "b4", "b5", "b6");
@@ -202,18 +194,20 @@ Deno.test("a command is advised only where it can do what is needed", () => {
   assertStringIncludes(toStop!, "or move replicas of logs to other brokers first");
 });
 
+const LIKES = {
+  gone: { failure: "Connection refused", freeBytes: 2 ** 40 },
+  silent: { failure: "it did not answer in time", freeBytes: 2 ** 40 },
+  full: { freeBytes: 4_096 },
+  fine: { freeBytes: 2 ** 40 },
+};
+
 /** The first sentences that are said of three brokers, what each is like, and the partitions. */
 function effect(
-  likes: Readonly<Record<string, "gone" | "silent" | "full" | "fine">>,
+  likes: Readonly<Record<string, keyof typeof LIKES>>,
   partitions = [partition(), partition({ partition: 1 })],
 ): string {
-  const words = { gone: "Connection refused", silent: "it did not answer in time" } as const;
-  const contacts = new Map(
-    Object.entries(likes).map(([id, like]) => [id, {
-      failure: like === "gone" || like === "silent" ? words[like] : null,
-      ageMs: 20,
-      freeBytes: like === "full" ? 4_096 : 2 ** 40,
-    }]),
+  const contacts = asked(
+    Object.fromEntries(Object.entries(likes).map(([id, like]) => [id, LIKES[like]])),
   );
   const brokers = Object.entries(likes).map(([id, like]) =>
     broker(id, { lastHeartbeatMs: like === "silent" ? 1_600 : 400 })
@@ -255,11 +249,7 @@ Deno.test("where no broker can be reached from here, the managers' word counts",
 });
 
 Deno.test("the causes follow the outage, each with a whole command", () => {
-  const contacts = new Map([
-    ["b1", { failure: null, ageMs: 20, freeBytes: null }],
-    ["b2", { failure: "Connection refused", ageMs: 20, freeBytes: null }],
-    ["b3", { failure: "it did not answer in time", ageMs: 20, freeBytes: null }],
-  ]);
+  const contacts = asked({ b1: {}, b2: LIKES.gone, b3: LIKES.silent });
   const stopped = broker("b3", { lastHeartbeatMs: 1_600 });
   const brokers = [broker("b1"), broker("b2"), stopped];
   const [, second, third] = explainCluster(evidence({ brokers }, { contacts }));
@@ -269,10 +259,7 @@ Deno.test("the causes follow the outage, each with a whole command", () => {
     "trouble",
     "Broker b2 does not answer; it leads 1 partition and holds 2 replicas",
   ]);
-  assertEquals(
-    second.command,
-    "trilog broker --id b2 --listen b2:9101 --managers m1:9001,m2:9001,m3:9001 --data DIR",
-  );
+  assertEquals(second.command, START_B2);
   assertEquals(third.command, "pkill -CONT -f 'broker --id b3 '");
   assertStringIncludes(third.advice!, "stopped or hangs");
 });
@@ -297,41 +284,30 @@ Deno.test("a topic is explained by its partitions and the brokers that hold them
 });
 
 Deno.test("partitions with one reason are one finding", () => {
-  const partitions = Array.from(
-    { length: 9 },
-    (_, at) => partition({ partition: at, leader: null, voters: [] }),
-  );
+  const starting = (at: number) => partition({ partition: at, leader: null, voters: [] });
+  const partitions = Array.from({ length: 9 }, (_, at) => starting(at));
   const [finding] = explainCluster(evidence({ partitions }));
-  assertStringIncludes(
-    finding.text,
-    "logs/0, logs/1, logs/2, logs/3 and 5 more have no leader yet",
-  );
+  const names = "logs/0, logs/1, logs/2, logs/3 and 5 more";
+  assertStringIncludes(finding.text, `${names} have no leader yet`);
   assertEquals(finding.level, "busy");
 });
 
+const stale = (...gone: string[]) => evidence({}, { stale: true, contacts: refused(...gone) });
+
 Deno.test("without a majority of the managers nothing else is claimed", () => {
-  const findings = explainSubject(
-    "b2",
-    evidence({}, { stale: true, contacts: refused("m2", "m3") }),
-  );
-  assertEquals(findings.length, 1);
-  assertStringIncludes(findings[0].text, "2 of 3 are needed");
-  assertStringIncludes(findings[0].text, "Producing and consuming go on");
-  const [worse] = explainCluster(
-    evidence({}, { stale: true, contacts: refused("m2", "m3", "b2") }),
-  );
+  const [{ text, fact }, ...more] = explainSubject("b2", stale("m2", "m3"));
+  assertEquals(more, []);
+  assertStringIncludes(text, "2 of 3 are needed");
+  assertStringIncludes(text, "Producing and consuming go on");
+  const [worse] = explainCluster(stale("m2", "m3", "b2"));
   assertStringIncludes(worse.text, "for a majority have stopped, too");
-  assertStringIncludes(
-    findings[0].fact,
-    "m2 (m2:9001) cannot be asked: Connection refused; m3 (m3:9001) cannot be asked",
-  );
+  const reasons = "m2 (m2:9001) cannot be asked: Connection refused; m3 (m3:9001) cannot be asked";
+  assertStringIncludes(fact, reasons);
 });
 
 Deno.test("managers that can elect a leader are not to be recovered with loss", () => {
   const advised = (...ids: string[]) => {
-    const [{ fact, command }] = explainCluster(
-      evidence({}, { stale: true, contacts: refused(...ids) }),
-    );
+    const [{ fact, command }] = explainCluster(stale(...ids));
     return [fact, command];
   };
   assertEquals(
@@ -358,14 +334,8 @@ Deno.test("a replica that is behind is named with its distance", () => {
 });
 
 Deno.test("what would stop without some servers", () => {
-  const partitions = [
-    partition(),
-    partition({
-      partition: 1,
-      replicas: ["r-b1", "r-b3", "r-b4"],
-      voters: ["r-b1", "r-b3", "r-b4"],
-    }),
-  ];
+  const voters = ["r-b1", "r-b3", "r-b4"];
+  const partitions = [partition(), partition({ partition: 1, replicas: voters, voters })];
   const brokers = ["b1", "b2", "b3", "b4"].map((id) => broker(id));
   const found = evidence({ partitions, brokers });
   assertEquals(texts(explainLoss(["b2", "b3"], found)), [
@@ -392,9 +362,8 @@ Deno.test("unknown subjects are refused by name, and lines keep to the width", (
 });
 
 Deno.test("a topic is writable, one failure from stopping, or stopped", () => {
-  const answers = { failure: null, ageMs: 20, freeBytes: null };
   const health = (...gone: string[]) => {
-    const contacts = new Map([["b1", answers] as const, ...refused(...gone)]);
+    const contacts = new Map([...asked({ b1: {} }), ...refused(...gone)]);
     return healthOfTopics(evidence({}, { contacts })).get("logs");
   };
   assertEquals([health(), health("b2"), health("b2", "b3")], [
@@ -419,11 +388,7 @@ Deno.test("the command for a broker is whole, also where it is a part of a serve
 });
 
 Deno.test("beside a full disk a damaged log is a cause that heals by itself", () => {
-  const answers = { failure: null, ageMs: 20 };
-  const contacts = new Map([
-    ["b2", { ...answers, freeBytes: 2 ** 40 }],
-    ["b3", { ...answers, freeBytes: 0 }],
-  ]);
+  const contacts = asked({ b2: LIKES.fine, b3: { freeBytes: 0 } });
   const partitions = [partition({ quarantined: ["r-b2"] })];
   const [, full, damaged] = explainCluster(evidence({ partitions }, { contacts }));
   assertStringIncludes(full.text, "The disk of b3 has 0B left");

@@ -21,12 +21,7 @@ function asked(silent: readonly string[], lags: Readonly<Record<string, number>>
   return NAMES.map((name): AskedNode => {
     const failed = silent.includes(name);
     const answer = failed ? null : state(name, lags);
-    return {
-      name,
-      address: `${name}:7001`,
-      answer,
-      failure: failed ? "Connection refused" : null,
-    };
+    return { name, address: `${name}:7001`, answer, failure: failed ? "Connection refused" : null };
   });
 }
 
@@ -72,10 +67,8 @@ Deno.test("a node that lost its data answers, and does not count for the majorit
 Deno.test("a majority without a leader, and a node that is behind, are on their way", () => {
   const [, missing] = said(asked(["a1"]));
   assertEquals(missing, ["suspect", "There is no leader now"]);
-  assertEquals(said(asked([], { a2: 1_234, a3: 100 })), [[
-    "busy",
-    "a2 is 1,234 log records behind",
-  ]]);
+  const lags = { a2: 1_234, a3: 100 };
+  assertEquals(said(asked([], lags)), [["busy", "a2 is 1,234 log records behind"]]);
 });
 
 Deno.test("a node without data is new, or belongs to a cluster that others know", () => {
