@@ -1,4 +1,4 @@
-/** Reads the life of one message from a cluster, and prints it. */
+/** Reads the trace of one message from a cluster, and prints it. */
 
 import { textOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -7,23 +7,20 @@ import type { QueueFlags } from "../cli/common_flags.ts";
 import { tableLines } from "../cli/table.ts";
 import { printLines } from "../cli/terminal.ts";
 import { withClient } from "../operations/queue_client.ts";
-import { lifeOf, type Place } from "./life.ts";
-import { lifeRows } from "./wording.ts";
+import { type Place, traceMessage } from "./trace.ts";
+import { traceRows } from "./wording.ts";
 
 export function why(
   { flags, args, json, terminal }: Invocation<QueueFlags, Words<"message">>,
 ): Promise<number> {
   const place = placeOf(args.message);
   return withClient(flags, async (client) => {
-    const life = await lifeOf(client, place);
+    const trace = await traceMessage(client, place);
     if (json) {
-      const { record: { timestampMs, key, value }, ...rest } = life;
+      const { record: { timestampMs, key, value }, ...rest } = trace;
       const message = { timestampMs, key: key && textOf(key), bytes: value?.length ?? null };
       await terminal.print(JSON.stringify({ ...rest, message }));
-      return 0;
-    }
-    const [, ...lines] = tableLines(["", "", ""], lifeRows(life));
-    await printLines(terminal, lines);
+    } else await printLines(terminal, tableLines(["", "", ""], traceRows(trace)).slice(1));
     return 0;
   });
 }

@@ -1,4 +1,4 @@
-/** The life of one message: who sent it, when each replica had it, and what groups made of it. */
+/** The trace of one message: its producer, its commit on each replica, its state in each group. */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { type BatchHeader, NO_PRODUCER, readBatchHeader } from "../../queue/batch/batch_header.ts";
@@ -31,44 +31,44 @@ export interface Place {
 
 type Traced = AnswerOf<typeof traceMethod>;
 
-export interface ReplicaLife {
+export interface ReplicaTrace {
   readonly broker: string;
   readonly leads: boolean;
   /** Between these times; `fromMs` 0: before the broker started. Null: it does not have it. */
   readonly committed: Traced["committed"];
-  /** Why it did not say. */
+  /** Why the broker did not answer. */
   readonly silent: string | null;
 }
 
-export interface GroupLife {
+export interface GroupTrace {
   readonly group: string;
   readonly kind: "consumer" | "work";
   readonly state: "finished" | "open" | "waiting" | "dead";
-  /** Of a consumer group: the offset that it goes on at; null where it has not begun. */
+  /** Of a consumer group: its committed offset; null where it has none. */
   readonly position: number | null;
-  /** Of a work group: how often it was handed out, while that counts. */
+  /** Of a work group: the delivery count of an unfinished job. */
   readonly tries: number | null;
-  /** Of a work group: when it is handed out again, or when it died; milliseconds since 1970. */
+  /** Of a work group: when it is redelivered, or was dead-lettered; milliseconds since 1970. */
   readonly atMs: number | null;
-  /** Of a work group: one for each time that a worker got it, as far as that is remembered. */
+  /** Of a work group: one for each delivery that is still on record. */
   readonly workers: readonly Receiver[];
 }
 
-export interface MessageLife extends Place {
+export interface MessageTrace extends Place {
   readonly record: BatchRecord;
-  /** Null where the message has no numbered producer. */
+  /** Null where the producer is not idempotent. */
   readonly producer: { readonly id: number; readonly message: number } | null;
   /** As far as a broker remembers. */
   readonly sender: Traced["sender"];
   /** Term of the leader that took it. */
   readonly term: number;
-  readonly replicas: readonly ReplicaLife[];
+  readonly replicas: readonly ReplicaTrace[];
   /** One for each time that a client fetched it, as far as the brokers remember. */
   readonly readers: readonly Receiver[];
-  readonly groups: readonly GroupLife[];
+  readonly groups: readonly GroupTrace[];
 }
 
-export async function lifeOf(client: Client, place: Place): Promise<MessageLife> {
+export async function traceMessage(client: Client, place: Place): Promise<MessageTrace> {
   const { record, header } = await readMessage(client, place);
   const { producerId, baseSequence, baseOffset, leaderEpoch } = header;
   const [traced, groups] = await Promise.all([
@@ -95,11 +95,8 @@ async function readMessage(
   client: Client,
   { topic, partition, offset }: Place,
 ): Promise<{ readonly record: BatchRecord; readonly header: BatchHeader }> {
-  const reads = new PartitionReads(
-    client,
-    { topic, partition },
-    () => ({ deadlineMs: REQUEST_MS }),
-  );
+  const bounds = () => ({ deadlineMs: REQUEST_MS });
+  const reads = new PartitionReads(client, { topic, partition }, bounds);
   const answer = await reads.fetch(offset, 1, { isolation: "linearizable" });
   for (const batch of answer.batches) {
     for (const record of recordsOf(batch)) {
@@ -109,10 +106,8 @@ async function readMessage(
   const state = offset >= answer.endOffset
     ? `committed messages end at offset ${answer.endOffset}`
     : "no message has this offset";
-  throw new TrilogError(
-    "offset_out_of_range",
-    `Cannot follow ${topic}/${partition}@${offset}: ${state}`,
-  );
+  const message = `Cannot follow ${topic}/${partition}@${offset}: ${state}`;
+  throw new TrilogError("offset_out_of_range", message);
 }
 
 /** What each broker with a replica remembers. */
@@ -120,7 +115,7 @@ async function traceAll(
   client: Client,
   { topic, partition, offset }: Place,
   producerId: number,
-): Promise<(ReplicaLife & Pick<Traced, "sender" | "receivers">)[]> {
+): Promise<(ReplicaTrace & Pick<Traced, "sender" | "receivers">)[]> {
   const request = { topics: [topic], consistency: "linearizable" } as const;
   const { topics, brokers } = await client.managers.request(metadataMethod, request, REQUEST_MS);
   const found = topics[0]?.partitions[partition];
@@ -141,13 +136,13 @@ async function traceAll(
   );
 }
 
-async function consumerGroups(client: Client, place: Place): Promise<GroupLife[]> {
+async function consumerGroups(client: Client, place: Place): Promise<GroupTrace[]> {
   const { topic, partition, offset } = place;
   const bounds = { deadlineMs: REQUEST_MS };
   const request = { consistency: "linearizable" } as const;
   const { groups } = await client.managers.request(listGroupsMethod, request, REQUEST_MS);
   const readers = groups.filter(({ topics }) => topics.includes(topic));
-  return await Promise.all(readers.map(async ({ name }): Promise<GroupLife> => {
+  return await Promise.all(readers.map(async ({ name }): Promise<GroupTrace> => {
     const about = { group: name };
     const { group } = await client.managers.request(describeGroupMethod, about, REQUEST_MS);
     const asked = { group: name, born: group.born };
@@ -163,9 +158,9 @@ async function consumerGroups(client: Client, place: Place): Promise<GroupLife[]
   }));
 }
 
-async function workOf(client: Client, place: Place): Promise<GroupLife[]> {
+async function workOf(client: Client, place: Place): Promise<GroupTrace[]> {
   const groups = (await workGroups(client)).filter(({ topics }) => topics.includes(place.topic));
-  return await Promise.all(groups.map(async ({ group }): Promise<GroupLife> => {
+  return await Promise.all(groups.map(async ({ group }): Promise<GroupTrace> => {
     const lane = (await saveWork(client, group))?.lanes.find(({ topic, partition }) =>
       topic === place.topic && partition === place.partition
     );
@@ -184,11 +179,11 @@ async function workOf(client: Client, place: Place): Promise<GroupLife[]> {
 function jobIn(
   lane: SavedLane | undefined,
   offset: number,
-): Pick<GroupLife, "state" | "tries" | "atMs"> {
-  if (lane === undefined) return { state: "open", tries: 0, atMs: null };
-  if (offset < lane.first) return { state: "finished", tries: null, atMs: null };
-  let next = lane.first;
-  for (const { count, state, tries, stampMs } of lane.jobs) {
+): Pick<GroupTrace, "state" | "tries" | "atMs"> {
+  const { first = 0, jobs = [] } = lane ?? {};
+  if (offset < first) return { state: "finished", tries: null, atMs: null };
+  let next = first;
+  for (const { count, state, tries, stampMs } of jobs) {
     next += count;
     if (offset >= next) continue;
     return state === "finished"
