@@ -17,8 +17,8 @@ export const replicaMutants: readonly Mutant[] = [
   {
     name: "diverged-replica-goes-on",
     file: "lib/consensus/multiraft/divergence.ts",
-    find: '      case "wrong": {\n',
-    put: '      case "wrong": {\n        return;\n',
+    find: '    if (verdict.kind === "wrong") {\n',
+    put: '    if (verdict.kind === "wrong") {\n        return;\n',
     breaks: "A replica whose state differs from that of a quorum goes on.",
     killers: [DIVERGENCE],
   },
@@ -57,7 +57,7 @@ export const replicaMutants: readonly Mutant[] = [
   },
   {
     name: "two-states-of-equal-weight-end-both",
-    file: "lib/consensus/multiraft/state_verdict.ts",
+    file: "lib/consensus/multiraft/divergence.ts",
     find: '  if (weight(heaviest) === weight(own)) return { kind: "open" };\n',
     put: "",
     breaks: "Two replicas that differ while the third is away both stop, and the group with them.",
@@ -229,8 +229,7 @@ export const replicaMutants: readonly Mutant[] = [
     name: "any-frame-keeps-a-group-quiescent",
     file: "lib/consensus/multiraft/host.ts",
     find: "    this.heardMs.set(from, nowMs);\n",
-    put:
-      '    this.heardMs.set(from, nowMs);\n    this.ticker.beats["peer"](from).lastBeatMs = nowMs;\n',
+    put: '    this.heardMs.set(from, nowMs);\n    this.beats["peer"](from).lastBeatMs = nowMs;\n',
     breaks: "A quiescent group whose leader is gone rests while its process sends anything at all.",
     killers: [BEATS, DIGEST, "tests/consensus/multiraft/leaderless_test.ts", HOST],
   },
@@ -245,7 +244,7 @@ export const replicaMutants: readonly Mutant[] = [
   {
     name: "digest-ignored-by-the-receiver",
     file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
-    find: '    this.wakeDoubtful(peer, "followed", digest === peer.followedDigest, nowMs);\n',
+    find: "    this.wakeDoubtful(peer.followed, digest, nowMs);\n",
     put: "",
     breaks: "A follower stays quiescent although its leader's beat says that the group moved on.",
     killers: [DIGEST],
@@ -253,7 +252,7 @@ export const replicaMutants: readonly Mutant[] = [
   {
     name: "digest-ignored-by-the-sender",
     file: "lib/consensus/multiraft/heartbeat_coalescing.ts",
-    find: '    this.wakeDoubtful(peer, "led", digest === peer.ledDigest, nowMs);\n',
+    find: "    this.wakeDoubtful(peer.led, digest, nowMs);\n",
     put: "",
     breaks: "A leader stays quiescent although its follower does not agree.",
     killers: [DIGEST],

@@ -9,45 +9,31 @@ import { isFirstTerm } from "../storage/first_terms.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 export class AppliedState {
-  /** As in a snapshot of the present state. */
-  private present: SnapshotMeta;
-
-  /** `restored`: what the machine was restored from; its index is 0 where it is blank. */
-  constructor(private readonly machine: StateMachine, restored: SnapshotMeta) {
-    this.present = restored;
-  }
+  /** `meta`: as in a snapshot of the present state; its index is 0 where the machine is blank. */
+  constructor(private readonly machine: StateMachine, public meta: SnapshotMeta) {}
 
   /** Highest index that the machine contains. */
   get index(): Index {
-    return this.present.last.index;
-  }
-
-  get meta(): SnapshotMeta {
-    return this.present;
+    return this.meta.last.index;
   }
 
   /** What the replicas agree on after the last entry that was applied. */
   get level(): number {
-    return levelOf(this.present.membership);
+    return levelOf(this.meta.membership);
   }
 
   /** The machine's answer to a command; null for other entries. `present`: the replica's term. */
   take(entry: Entry, present: Term = entry.term): Packable {
     const { index, term, timeMs, kind, data } = entry;
     assert(index === this.index + 1, "entries are applied in order, each once");
-    let { membership } = this.present;
+    let { membership } = this.meta;
     let answer: Packable = null;
     const isOfFirstRelease = isFirstTerm(term, present);
     const context = { index, term, timeMs, level: levelOf(membership), isOfFirstRelease };
     if (kind === EntryKind.command) answer = this.machine.apply(data, context);
     else if (kind === EntryKind.membership) membership = decodeMembership(data);
     else if (kind === EntryKind.emptied) this.machine.passOver?.(context);
-    this.present = { last: { index, term }, timeMs, membership };
+    this.meta = { last: { index, term }, timeMs, membership };
     return answer;
-  }
-
-  /** The machine was restored from this snapshot. */
-  adopted(meta: SnapshotMeta): void {
-    this.present = meta;
   }
 }

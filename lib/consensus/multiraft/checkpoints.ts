@@ -28,7 +28,9 @@ import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Index, LogId, SnapshotMeta } from "../raft/types.ts";
-import { isDiskFull } from "../storage/disk.ts";
+import { isCorrupt } from "../storage/corrupt_file.ts";
+import { isDiskFull, unlessFull } from "../storage/disk.ts";
+import { sameId } from "../storage/snapshot_format.ts";
 import type { LogStore } from "../storage/store.ts";
 import { SnapshotTask } from "./snapshot_task.ts";
 import type { StateMachine } from "./state_machine.ts";
@@ -112,11 +114,7 @@ export class Checkpoints {
   restoreNewest(machine: StateMachine): SnapshotMeta | null {
     this.removeForeign(Infinity);
     for (const meta of this.list().reverse()) {
-      const restored = this.unlessRotted(meta, () => {
-        this.restoreAt(meta, machine);
-        return meta;
-      });
-      if (restored !== null) return restored;
+      if (this.unlessRotted(meta, () => this.restoreAt(meta, machine)) !== null) return meta;
     }
     return null;
   }
@@ -138,10 +136,8 @@ export class Checkpoints {
   }
 
   /** Whether the log may begin with this state after a crash. */
-  private isBase({ last: { index, term } }: SnapshotMeta): boolean {
-    return [this.durableBase, this.notedBase].some((base) =>
-      base?.index === index && base.term === term
-    );
+  private isBase({ last }: SnapshotMeta): boolean {
+    return [this.durableBase, this.notedBase].some((base) => base !== null && sameId(base, last));
   }
 
   /** Removes states up to `last` that are not of this log, and those before it begins. */
@@ -156,12 +152,9 @@ export class Checkpoints {
 
   /** Removes a state that nothing needs. Where the disk refuses, a later start does it. */
   private remove({ last: { index } }: SnapshotMeta): void {
-    try {
-      this.store.removeSnapshot(index);
-    } catch (error) {
-      if (!isDiskFull(error)) throw error;
-      this.logger.warn("a snapshot could not be removed yet", { index, reason: error.message });
-    }
+    unlessFull(() => this.store.removeSnapshot(index), ({ message: reason }) => {
+      this.logger.warn("a snapshot could not be removed yet", { index, reason });
+    });
   }
 
   private restoreAt(meta: SnapshotMeta, machine: StateMachine): void {
@@ -237,10 +230,8 @@ export class Checkpoints {
   private isSkipped(error: unknown, { last: { index } }: SnapshotMeta): boolean {
     if (isDiskFull(error)) this.logger.warn("no room for a checkpoint: skipped", { index });
     else if (isCorrupt(error)) {
-      this.logger.error("a checkpoint does not read back as written: dropped", {
-        index,
-        reason: error.message,
-      });
+      const { message: reason } = error;
+      this.logger.error("a checkpoint does not read back as written: dropped", { index, reason });
     } else return false;
     return true;
   }
@@ -316,14 +307,10 @@ export class Checkpoints {
   }
 
   private beginTrim(base: SnapshotMeta): void {
-    const { index } = base.last;
-    try {
-      if (!this.store.noteBase(base)) return;
-    } catch (error) {
-      if (!isDiskFull(error)) throw error;
-      this.logger.warn("no room to note a trim: nothing is dropped", { index });
-      return;
-    }
+    const isNoted = unlessFull(() => this.store.noteBase(base), () => {
+      this.logger.warn("no room to note a trim: nothing is dropped", { index: base.last.index });
+    });
+    if (!isNoted) return;
     this.notedBase = base.last;
     this.trimming = true;
     this.dropBefore(base).finally(() => {
@@ -382,8 +369,4 @@ export class Checkpoints {
     const needed = Math.max(this.store.firstIndex() - 1, this.notedBase?.index ?? 0);
     return this.list().find((meta) => meta.last.index >= needed) ?? null;
   }
-}
-
-function isCorrupt(error: unknown): error is TrilogError {
-  return error instanceof TrilogError && error.code === "corrupt";
 }

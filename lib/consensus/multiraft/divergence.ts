@@ -5,7 +5,7 @@
  *
  * The leader sends the checksum of its state after one of the last entries to all members. A member
  * with another checksum asks all of them, and each judges itself: a quorum that agrees on another
- * checksum than its own has the right state (`state_verdict.ts`). DESIGN.md has the limits.
+ * checksum than its own has the right state ({@link verdictOn}). DESIGN.md has the limits.
  *
  * A new leader answers no request before a quorum has confirmed its state: what had diverged while
  * it followed is found before a client can see it.
@@ -38,15 +38,20 @@
  * - a crash: nothing is confirmed after a start, so the next trim asks
  */
 
-import { flag, record, whole } from "../../base/codec.ts";
+import { type Decoded, flag, record, whole } from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { quorumVote } from "../raft/quorum.ts";
-import { type Entry, EntryKind, type Index, type ReplicaId } from "../raft/types.ts";
+import {
+  type Entry,
+  EntryKind,
+  type Index,
+  type Membership,
+  type ReplicaId,
+} from "../raft/types.ts";
 import { FrameKind } from "./frames.ts";
+import type { PendingRequests } from "./pending.ts";
 import type { GroupMember, ReplicaContext } from "./replica_context.ts";
-import type { StateMachine } from "./state_machine.ts";
-import { verdictOn } from "./state_verdict.ts";
 
 /** The state after every so many entries is summed up, and after each leader's first entry. */
 const EVERY_ENTRIES = 256;
@@ -65,26 +70,13 @@ export const stateSumCodec = record({
   /** Whether the sender wants the receiver's checksum. */
   asks: flag,
 });
-interface StateSum {
-  readonly index: Index;
-  readonly sum: number;
-  readonly asks: boolean;
-}
+type StateSum = Decoded<typeof stateSumCodec>;
 
 interface Compared extends GroupMember {
-  readonly machine: StateMachine;
   readonly appliedIndex: Index;
   readonly level: number;
   /** Its log begins further on where that waited for {@link Divergence.confirmedUpTo}. */
   readonly checkpoints: { confirmed(): void };
-}
-
-/** Holds back the answers to clients. */
-interface Gate {
-  hold(): void;
-  release(): void;
-  /** Refuses what is held back, and holds back no more. */
-  leadershipLost(group: string, leader: string | undefined): void;
 }
 
 /** A new leader that hears no contradiction answers after this time without a confirmation. */
@@ -124,7 +116,8 @@ export class Divergence<Hosted extends Compared> {
   constructor(
     private readonly context: ReplicaContext<Hosted>,
     private readonly replica: Hosted,
-    private readonly gate: Gate,
+    /** Holds back the answers to clients. */
+    private readonly gate: PendingRequests,
     private readonly logger: Logger,
   ) {}
 
@@ -295,11 +288,7 @@ export class Divergence<Hosted extends Compared> {
   /** What is disputed stays until it is decided. */
   private forgetOldest(byIndex: Map<Index, unknown>): void {
     if (byIndex.size <= REMEMBERED) return;
-    for (const index of byIndex.keys()) {
-      if (index === this.disputed) continue;
-      byIndex.delete(index);
-      return;
-    }
+    byIndex.delete(byIndex.keys().find((index) => index !== this.disputed)!);
   }
 
   private sendToAll(index: Index, asks: boolean): void {
@@ -354,21 +343,16 @@ export class Divergence<Hosted extends Compared> {
     const verdict = verdictOn(own, sums, raft.membership, isLate);
     const differing = others.filter(([, sum]) => sum !== own).map(([id]) => id);
     const start = `Cannot go on with ${group}: the state here after entry ${index} is not that of`;
-    switch (verdict.kind) {
-      case "right":
-        this.settle(index, differing);
-        if (!isLate) this.agree(index);
-        return;
-      case "wrong": {
-        const state = `${start} ${this.namesOf(verdict.agreeing)}, which agree`;
-        throw new TrilogError("diverged", state);
-      }
-      case "split": {
-        if (raft.role !== "leader") return;
-        const state = `${start} ${this.namesOf(differing)}, and no majority agrees on one`;
-        throw new TrilogError("diverged", state);
-      }
+    if (verdict.kind === "wrong") {
+      throw new TrilogError("diverged", `${start} ${this.namesOf(verdict.agreeing)}, which agree`);
     }
+    if (verdict.kind === "split" && raft.role === "leader") {
+      const state = `${start} ${this.namesOf(differing)}, and no majority agrees on one`;
+      throw new TrilogError("diverged", state);
+    }
+    if (verdict.kind !== "right") return;
+    this.settle(index, differing);
+    if (!isLate) this.agree(index);
   }
 
   /** A quorum has the state here after entry `index`. */
@@ -409,4 +393,35 @@ export class Divergence<Hosted extends Compared> {
 function strideOf({ length }: Uint8Array): number {
   if (length * EVERY_ENTRIES <= EVERY_BYTES) return EVERY_ENTRIES;
   return 2 ** Math.max(0, Math.floor(Math.log2(EVERY_BYTES / length)));
+}
+
+/**
+ * `right`: a quorum of the voters has the judge's state. `wrong`: a quorum agrees on another one.
+ * `split`: no majority can come about. `open`: more answers may decide; when it `isLate`, most of the
+ * voters that have answered do, unless as many have one state as another.
+ */
+type Verdict =
+  | { readonly kind: "right" | "split" | "open" }
+  | { readonly kind: "wrong"; readonly agreeing: readonly ReplicaId[] };
+
+/** `sums`: by member, that of the judge, `own`, among them. `isLate`: the silent ones stay silent. */
+export function verdictOn(
+  own: number,
+  sums: ReadonlyMap<ReplicaId, number>,
+  membership: Membership,
+  isLate: boolean,
+): Verdict {
+  const having = (sum: number) => [...sums].filter((one) => one[1] === sum).map(([id]) => id);
+  const voteFor = (sum: number) =>
+    quorumVote(membership, (id) => sums.has(id) ? sums.get(id) === sum : undefined);
+  if (voteFor(own) === "won") return { kind: "right" };
+  const all = [...new Set(sums.values())];
+  const agreed = all.find((sum) => voteFor(sum) === "won");
+  if (agreed !== undefined) return { kind: "wrong", agreeing: having(agreed) };
+  if (!isLate) return { kind: all.some((sum) => voteFor(sum) === "pending") ? "open" : "split" };
+  const weight = (sum: number) => having(sum).filter((id) => membership.voters.includes(id)).length;
+  const [heaviest] = all.filter((sum) => sum !== own).sort((a, b) => weight(b) - weight(a));
+  if (heaviest === undefined || weight(heaviest) < weight(own)) return { kind: "right" };
+  if (weight(heaviest) === weight(own)) return { kind: "open" };
+  return { kind: "wrong", agreeing: having(heaviest) };
 }

@@ -9,13 +9,7 @@ import { TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { decodeMembership, encodeMembership } from "../raft/membership.ts";
 import { messageToWire } from "../raft/message.ts";
-import {
-  type AppendRequest,
-  type Entry,
-  EntryKind,
-  type Message,
-  type SnapshotMeta,
-} from "../raft/types.ts";
+import { type AppendRequest, EntryKind, type Message, type SnapshotMeta } from "../raft/types.ts";
 
 /** Never reuse a number. */
 export const FrameKind = {
@@ -86,6 +80,10 @@ export function partsOf(body: Packable): [kind: Packable, content: Packable] {
   return [body[0], body[1]];
 }
 
+export function unknownKind(kind: Packable): TrilogError {
+  return new TrilogError("malformed", `Cannot route frame: unknown kind ${kind}`);
+}
+
 /** Group of frames that concern two processes rather than one group. */
 export const PROCESS_GROUP = "";
 
@@ -98,22 +96,21 @@ export type Beat = Decoded<typeof beatCodec>;
 
 export const rangeCodec = record({ first: whole, last: whole });
 
-const entryCodec: Codec<Entry> = record<Entry>({
+const entryKind: Codec<EntryKind> = {
+  encode: (kind) => kind,
+  decode(packed, thing) {
+    const kind = whole.decode(packed, thing) as EntryKind;
+    if (Object.values(EntryKind).includes(kind)) return kind;
+    throw new TrilogError("malformed", `Cannot decode ${thing}: no kind`);
+  },
+};
+const entryCodec = record({
   index: whole,
   term: whole,
-  kind: {
-    encode: (kind) => kind,
-    decode: (packed, thing) => entryKind(whole.decode(packed, thing), thing),
-  },
+  kind: entryKind,
   timeMs: whole,
   data: binary,
 });
-
-function entryKind(value: number, thing: string): EntryKind {
-  const known = Object.values(EntryKind).find((kind) => kind === value);
-  if (known === undefined) throw new TrilogError("malformed", `Cannot decode ${thing}: no kind`);
-  return known;
-}
 
 /** Entries from `first` on; none where the sender has them not. */
 export const entriesCodec = record({ first: whole, entries: list(entryCodec) });
@@ -141,26 +138,14 @@ const flatOffer = record({
 });
 
 export const offerCodec: Codec<Offer> = {
-  encode: ({ term, meta, size }) =>
-    flatOffer.encode({
-      term,
-      index: meta.last.index,
-      lastTerm: meta.last.term,
-      timeMs: meta.timeMs,
-      membership: encodeMembership(meta.membership),
-      size,
-    }),
+  encode({ term, meta: { last, timeMs, membership }, size }) {
+    const meta = { index: last.index, lastTerm: last.term, timeMs };
+    return flatOffer.encode({ term, ...meta, membership: encodeMembership(membership), size });
+  },
   decode(packed, thing) {
-    const flat = flatOffer.decode(packed, thing);
-    return {
-      term: flat.term,
-      meta: {
-        last: { index: flat.index, term: flat.lastTerm },
-        timeMs: flat.timeMs,
-        membership: decodeMembership(flat.membership),
-      },
-      size: flat.size,
-    };
+    const { term, index, lastTerm, timeMs, membership, size } = flatOffer.decode(packed, thing);
+    const last = { index, term: lastTerm };
+    return { term, meta: { last, timeMs, membership: decodeMembership(membership) }, size };
   },
 };
 
@@ -168,7 +153,6 @@ export const wantedCodec = record({ index: whole, offset: whole });
 export type Wanted = Decoded<typeof wantedCodec>;
 
 export const refusedCodec = record({ index: whole });
-export type Refused = Decoded<typeof refusedCodec>;
 
 export const chunkCodec = record({
   term: whole,

@@ -109,16 +109,11 @@ interface PeerProcess {
   lastReplyMs: number;
   /** It has not answered for a timeout: it counts for no quorum. */
   isSilent: boolean;
-  /** When groups wake because its digest of those led or followed here is another; null: it is not. */
-  readonly wakesMs: { led: number | null; followed: number | null };
   lastSentMs: number;
   sequence: number;
-  /** Quiescent groups that are led here, and the digest of them. */
-  readonly led: Map<string, number>;
-  ledDigest: number;
-  /** Quiescent groups that are led there, and the digest of them. */
-  readonly followed: Map<string, number>;
-  followedDigest: number;
+  /** Quiescent groups that are led here, and those that are led there. */
+  readonly led: RestingGroups;
+  readonly followed: RestingGroups;
   /** The digest that went out with the latest beat. */
   sentDigest: number;
 }
@@ -155,7 +150,7 @@ export class HeartbeatCoalescer {
     replica.divergence.sendEnd();
     for (const other of members) {
       const peer = this.peer(other);
-      peer.ledDigest = put(peer.led, peer.ledDigest, replica.group, raft.term);
+      peer.led.add(replica.group, raft.term);
       const quiesce = quiesceCodec.encode({ term: raft.term, lastIndex: raft.lastIndex });
       this.context.send(other, replica.group, [FrameKind.quiesce, quiesce]);
     }
@@ -192,13 +187,10 @@ export class HeartbeatCoalescer {
     const raft = replica.raft;
     const agreed = raft.role === "follower" && raft.term === term && raft.leader === from &&
       raft.lastIndex === lastIndex && raft.isIdle && !replica.divergence.isDisputed;
-    if (!agreed) {
-      this.context.send(from, replica.group, [FrameKind.wake, null]);
-      return;
-    }
+    if (!agreed) return this.context.send(from, replica.group, [FrameKind.wake, null]);
     const peer = this.peer(from);
     peer.lastBeatMs = nowMs;
-    peer.followedDigest = put(peer.followed, peer.followedDigest, replica.group, term);
+    peer.followed.add(replica.group, term);
     this.setQuiescent(replica);
   }
 
@@ -228,8 +220,7 @@ export class HeartbeatCoalescer {
     for (const group of [...peer.followed.keys()]) this.wakeGroup(group, id);
     this.silent(peer);
     // When it returns, it remembers nothing.
-    peer.led.clear();
-    peer.ledDigest = 0;
+    for (const group of peer.led.keys()) peer.led.remove(group);
   }
 
   /** A process does not answer: groups that are led here wake unless the others are a quorum. */
@@ -249,8 +240,8 @@ export class HeartbeatCoalescer {
   /** A group leaves this process. */
   forgetGroup(replica: Replica): void {
     for (const peer of this.peers.values()) {
-      peer.ledDigest = take(peer.led, peer.ledDigest, replica.group);
-      peer.followedDigest = take(peer.followed, peer.followedDigest, replica.group);
+      peer.led.remove(replica.group);
+      peer.followed.remove(replica.group);
     }
   }
 
@@ -274,8 +265,8 @@ export class HeartbeatCoalescer {
       if (peer.led.size > 0 && nowMs - peer.lastSentMs >= this.timing.beatMs * ON_TIME) {
         peer.lastSentMs = nowMs;
         peer.sequence += 1;
-        peer.sentDigest = peer.ledDigest;
-        const beat = beatCodec.encode({ sequence: peer.sequence, digest: peer.ledDigest });
+        peer.sentDigest = peer.led.digest;
+        const beat = beatCodec.encode({ sequence: peer.sequence, digest: peer.led.digest });
         this.context.send(id, PROCESS_GROUP, [FrameKind.beat, beat]);
       }
     }
@@ -306,9 +297,9 @@ export class HeartbeatCoalescer {
   onBeat(from: ReplicaId, { sequence, digest }: Beat, nowMs: number): void {
     const peer = this.peer(from);
     peer.lastBeatMs = nowMs;
-    const reply = beatCodec.encode({ sequence, digest: peer.followedDigest });
+    const reply = beatCodec.encode({ sequence, digest: peer.followed.digest });
     this.context.send(from, PROCESS_GROUP, [FrameKind.beatReply, reply]);
-    this.wakeDoubtful(peer, "followed", digest === peer.followedDigest, nowMs);
+    this.wakeDoubtful(peer.followed, digest, nowMs);
   }
 
   onBeatReply(from: ReplicaId, { sequence, digest }: Beat, nowMs: number): void {
@@ -316,8 +307,8 @@ export class HeartbeatCoalescer {
     peer.lastReplyMs = nowMs;
     peer.isSilent = false;
     // Only the answer to the latest beat can be compared, and only while nothing changed since.
-    if (sequence !== peer.sequence || peer.ledDigest !== peer.sentDigest) return;
-    this.wakeDoubtful(peer, "led", digest === peer.ledDigest, nowMs);
+    if (sequence !== peer.sequence || peer.led.digest !== peer.sentDigest) return;
+    this.wakeDoubtful(peer.led, digest, nowMs);
   }
 
   /**
@@ -325,18 +316,11 @@ export class HeartbeatCoalescer {
    * group, and for long where a frame was lost: so they must differ for some beats, and then the
    * groups that have rested longest wake, which rest again if they are not the reason.
    */
-  private wakeDoubtful(
-    peer: PeerProcess,
-    part: "led" | "followed",
-    areEqual: boolean,
-    nowMs: number,
-  ): void {
-    const { wakesMs } = peer;
-    const wakeMs = areEqual ? null : wakesMs[part] ?? nowMs + DIFFERING_BEATS * this.timing.beatMs;
-    wakesMs[part] = wakeMs;
-    if (wakeMs === null || nowMs < wakeMs) return;
-    wakesMs[part] = nowMs + this.timing.timeoutMs;
-    const groups = peer[part];
+  private wakeDoubtful(groups: RestingGroups, digest: number, nowMs: number): void {
+    if (digest === groups.digest) groups.wakeMs = null;
+    else groups.wakeMs ??= nowMs + DIFFERING_BEATS * this.timing.beatMs;
+    if (groups.wakeMs === null || nowMs < groups.wakeMs) return;
+    groups.wakeMs = nowMs + this.timing.timeoutMs;
     const count = Math.max(LEAST_WOKEN, Math.ceil(groups.size / WOKEN_PARTS));
     for (const group of [...groups.keys()].slice(0, count)) this.wakeGroup(group);
   }
@@ -360,13 +344,10 @@ export class HeartbeatCoalescer {
         electionMs: this.electionMs(),
         lastReplyMs: -Infinity,
         isSilent: false,
-        wakesMs: { led: null, followed: null },
         lastSentMs: -Infinity,
         sequence: 0,
-        led: new Map(),
-        ledDigest: 0,
-        followed: new Map(),
-        followedDigest: 0,
+        led: new RestingGroups(),
+        followed: new RestingGroups(),
         sentDigest: 0,
       };
       this.peers.set(id, peer);
@@ -385,18 +366,22 @@ const DIFFERING_BEATS = 2;
 const LEAST_WOKEN = 64;
 const WOKEN_PARTS = 32;
 
-function put(groups: Map<string, number>, digest: number, group: string, term: number): number {
-  const removed = take(groups, digest, group);
-  const hash = hashOf(group, term);
-  groups.set(group, hash);
-  return (removed ^ hash) >>> 0;
-}
+/** The hashes of quiescent groups by name, those that have rested longest first. */
+class RestingGroups extends Map<string, number> {
+  digest = 0;
+  /** When some wake because the peer's digest is another; null: it is not. */
+  wakeMs: number | null = null;
 
-function take(groups: Map<string, number>, digest: number, group: string): number {
-  const hash = groups.get(group);
-  if (hash === undefined) return digest;
-  groups.delete(group);
-  return (digest ^ hash) >>> 0;
+  add(group: string, term: number): void {
+    this.remove(group);
+    this.set(group, hashOf(group, term));
+    this.digest = (this.digest ^ this.get(group)!) >>> 0;
+  }
+
+  remove(group: string): void {
+    this.digest = (this.digest ^ (this.get(group) ?? 0)) >>> 0;
+    this.delete(group);
+  }
 }
 
 /** FNV-1a over the group's name and its term. */

@@ -2,6 +2,9 @@
  * All replicas of one process. One ticker, one transport and one disk serve every group; what
  * arrives in one turn of the event loop is stepped into the cores first and carried out after, so
  * that a group makes one write and shares one sync however many messages came.
+ *
+ * A tick reaches only the replicas for which something is due. Quiescent replicas, and those that
+ * wait for a turn to campaign, have no ticks at all.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";
@@ -12,41 +15,36 @@ import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
 import type { PeerHandler, PeerTransport } from "../net/transport.ts";
+import { sparingPauseMs } from "../raft/heartbeat.ts";
 import { messageFromWire } from "../raft/message.ts";
-import type {
-  Input,
-  Membership,
-  Message,
-  NodeInfo,
-  ProgressStatus,
-  ReplicaId,
-} from "../raft/types.ts";
+import type { Input, Membership, NodeInfo, ProgressStatus, ReplicaId } from "../raft/types.ts";
+import { Campaigns } from "./campaigns.ts";
 import { stateSumCodec } from "./divergence.ts";
 import {
   beatCodec,
-  chunkCodec,
   claimCodec,
   entriesCodec,
   FrameKind,
   MessageBodies,
-  offerCodec,
   partsOf,
   plausible,
   PROCESS_GROUP,
   quiesceCodec,
   rangeCodec,
-  refusedCodec,
-  wantedCodec,
+  unknownKind,
 } from "./frames.ts";
+import { HeartbeatCoalescer } from "./heartbeat_coalescing.ts";
+import { crowdPatienceMs, Lateness } from "./lateness.ts";
+import { LogMarks } from "./log_marks.ts";
 import { RaftEvents } from "./raft_events.ts";
 import { Replica } from "./replica.ts";
 import type { ReplicaContext } from "./replica_context.ts";
 import type { ReplicaOptions } from "./replica_types.ts";
+import { Returns } from "./returns.ts";
 import { SteadyTime } from "./stamps.ts";
 import { SCRUB, Scrub, type ScrubOptions } from "./scrub.ts";
 import { SnapshotTransfers } from "./snapshots.ts";
 import { SyncPacer } from "./sync_pacer.ts";
-import { Ticker } from "./ticker.ts";
 
 export interface HostOptions {
   readonly self: ReplicaId;
@@ -70,12 +68,12 @@ export interface HostOptions {
    * Called when the files or the state of one group proved to be wrong, after the group was closed:
    * the others go on. Without it that ends the process.
    */
-  readonly onCorrupt?: (group: string, error: TrilogError) => void;
+  readonly onCorrupt?: ((group: string, error: TrilogError) => void) | undefined;
   /**
    * Where a member is dialled from here, the likeliest address first; its address in the membership
    * by default.
    */
-  readonly addressesOf?: (id: ReplicaId, node: NodeInfo) => readonly string[];
+  readonly addressesOf?: ((id: ReplicaId, node: NodeInfo) => readonly string[]) | undefined;
   /** Where others dial this process; each peer is sent it when a connection to that peer is made. */
   readonly address?: () => string;
   /** A peer has sent where it listens. */
@@ -83,7 +81,7 @@ export interface HostOptions {
   /** Something of that level is about to be stored; may throw `disk_full`. */
   readonly onLevel?: (level: number) => void;
   /** The level that groups led here get when they are written to; they keep theirs by default. */
-  readonly wantedLevel?: () => number;
+  readonly wantedLevel?: (() => number) | undefined;
   /** A membership was committed and applied here; `previous` is the one applied before it. */
   readonly onMembership?: (group: string, membership: Membership, previous: Membership) => void;
 }
@@ -93,9 +91,22 @@ export class Host implements PeerHandler {
   /** What happened lately in the groups. */
   readonly events: RaftEvents;
   private readonly groups = new Map<string, Replica>();
+  /** Replicas whose cores have taken inputs that are not carried out yet. */
   private readonly dirty = new Set<Replica>();
   private readonly unsynced = new Set<Replica>();
-  private readonly ticker: Ticker;
+  /** Replicas that tick. */
+  private readonly active = new Set<Replica>();
+  /** Those that began to tick since {@link takeWoken}. */
+  private woken = new Set<Replica>();
+  /** Processes that have ended, as far as is known. */
+  private readonly gone = new Set<ReplicaId>();
+  /** Time between two ticks while any replica has them. */
+  private readonly tickMs: number;
+  private readonly lateness: Lateness;
+  private readonly beats: HeartbeatCoalescer;
+  private readonly campaigns: Campaigns<Replica>;
+  private readonly returns = new Returns((replica) => this.beats.wake(replica));
+  private readonly marks: LogMarks;
   private readonly transfers: SnapshotTransfers;
   private readonly pacer: SyncPacer;
   private readonly context: ReplicaContext<Replica>;
@@ -109,30 +120,40 @@ export class Host implements PeerHandler {
   readonly refused = { unknownGroup: 0, malformed: 0 };
 
   constructor(private readonly options: HostOptions) {
-    this.self = options.self;
-    const { clock, logger, transport } = options;
-    const send = (to: ReplicaId, group: string, body: Packable) => transport.send(to, group, body);
+    const { self, clock, random, logger, transport, heartbeatMs, electionTimeoutMs } = options;
+    const { quiesceAfterMs = QUIESCE_HEARTBEATS * heartbeatMs, scrub = SCRUB } = options;
+    this.self = self;
     this.events = new RaftEvents(clock);
     this.startedMs = clock.monotonicMs();
     this.pacer = new SyncPacer(clock);
-    const fatal = (error: unknown) => this.fatal(error);
-    const reachLevel = (level: number) => options.onLevel?.(level);
-    const { self } = this;
-    this.transfers = new SnapshotTransfers({ self, clock, logger, send, fatal, reachLevel });
-    this.ticker = new Ticker(options, {
-      dirty: this.dirty,
-      replica: (group) => this.groups.get(group),
-      countGroups: () => this.groups.size,
-      silentMs: (id) => this.context.silentMs(id),
-      send,
-      process: (replica) => this.process(replica),
-      hurry: () => this.hurry(),
-    });
+    this.tickMs = Math.max(MIN_TICK_MS, heartbeatMs / TICKS_PER_HEARTBEAT);
+    const longestPatienceMs = PATIENCE_TIMEOUTS * electionTimeoutMs;
+    this.lateness = new Lateness(this.tickMs, longestPatienceMs, this.startedMs);
+    this.marks = new LogMarks(this.active, this.tickMs);
     this.context = this.replicaContext();
+    this.transfers = new SnapshotTransfers(this.context);
+    const shared = {
+      isGone: (id: ReplicaId) => this.gone.has(id),
+      activate: (replica: Replica) => this.activate(replica),
+      deactivate: (replica: Replica) => this.active.delete(replica),
+    };
+    const countGroups = () => this.groups.size;
+    this.campaigns = new Campaigns({ ...shared, self, electionTimeoutMs, countGroups });
+    this.beats = new HeartbeatCoalescer(self, {
+      ...shared,
+      logger,
+      random,
+      crowdMs: () => this.lateness.crowdMs,
+      silentMs: this.context.silentMs,
+      settled: (replica) => this.campaigns.forget(replica),
+      countAwake: () => this.active.size,
+      nowMs: () => clock.monotonicMs(),
+      send: this.context.sendFrame,
+      replica: (group) => this.groups.get(group),
+    }, { beatMs: heartbeatMs, timeoutMs: electionTimeoutMs, quiesceAfterMs });
     transport.setHandler(this);
     this.tickLater();
-    const { scrub = SCRUB } = options;
-    new Scrub(clock, logger, this.groups, scrub, () => this.stopped, fatal).start();
+    new Scrub(this.context, this.groups, scrub, () => this.stopped).stepIn();
   }
 
   /** Starts a group's replica on an opened store; see `openSegmentLog`. */
@@ -143,8 +164,8 @@ export class Host implements PeerHandler {
     const observer = this.events.observer(options.group, options.observer);
     const replica = new Replica(this.context, { ...options, observer });
     this.groups.set(options.group, replica);
-    this.ticker.campaigns.opened(replica.awakeSinceMs);
-    this.ticker.activate(replica);
+    this.campaigns.opened(replica.awakeSinceMs);
+    this.activate(replica);
     this.context.markDirty(replica);
     return replica;
   }
@@ -161,7 +182,11 @@ export class Host implements PeerHandler {
     this.groups.delete(group);
     this.dirty.delete(replica);
     this.unsynced.delete(replica);
-    this.ticker.forget(replica);
+    this.active.delete(replica);
+    this.woken.delete(replica);
+    this.beats.forgetGroup(replica);
+    this.campaigns.forget(replica);
+    this.returns.forget(replica);
     this.transfers.forgetGroup(replica);
     replica.close();
   }
@@ -187,12 +212,14 @@ export class Host implements PeerHandler {
 
   /** Whether {@link takeWoken} has any. */
   get hasWoken(): boolean {
-    return this.ticker.hasWoken;
+    return this.woken.size > 0;
   }
 
   /** Replicas that were opened or woke since the last call. */
   takeWoken(): ReadonlySet<Replica> {
-    return this.ticker.takeWoken();
+    const { woken } = this;
+    this.woken = new Set();
+    return woken;
   }
 
   /** Closes every group. The transport is its owner's. */
@@ -222,7 +249,7 @@ export class Host implements PeerHandler {
     this.heardMs.set(from, nowMs);
     try {
       // What follows is judged after the time in which this process did not run is discounted.
-      if (this.ticker.lateness.isLate(nowMs)) this.ticker.tick();
+      if (this.lateness.isLate(nowMs)) this.tick();
       if (group === PROCESS_GROUP) this.takeProcessFrame(from, body);
       else this.takeGroupFrame(from, group, body, nowMs);
     } catch (error) {
@@ -240,7 +267,7 @@ export class Host implements PeerHandler {
   connected(peer: ReplicaId): void {
     const { address, logger, transport } = this.options;
     logger.debug("connected", { peer });
-    this.ticker.connected(peer);
+    this.gone.delete(peer);
     if (address !== undefined) {
       transport.send(peer, PROCESS_GROUP, [FrameKind.address, address()]);
     }
@@ -249,7 +276,9 @@ export class Host implements PeerHandler {
   unreachable(peer: ReplicaId): void {
     if (this.stopped) return;
     this.options.logger.debug("unreachable", { peer });
-    this.ticker.unreachable(peer);
+    this.gone.add(peer);
+    this.campaigns.lost(peer);
+    this.beats.lost(peer);
     for (const replica of this.groups.values()) {
       if (replica.raft.likelyLeader === peer) replica.step({ kind: "peer_unreachable", peer });
     }
@@ -259,12 +288,12 @@ export class Host implements PeerHandler {
     const [kind, content] = partsOf(body);
     const nowMs = this.options.clock.monotonicMs();
     if (kind === FrameKind.beat) {
-      this.ticker.beats.onBeat(from, beatCodec.decode(content, "beat"), nowMs);
+      this.beats.onBeat(from, beatCodec.decode(content, "beat"), nowMs);
     } else if (kind === FrameKind.beatReply) {
-      this.ticker.beats.onBeatReply(from, beatCodec.decode(content, "beat reply"), nowMs);
+      this.beats.onBeatReply(from, beatCodec.decode(content, "beat reply"), nowMs);
     } else if (kind === FrameKind.address) {
       this.options.onAddress?.(from, token.decode(content, "address"));
-    } else throw new TrilogError("malformed", `Cannot route frame: unknown kind ${kind}`);
+    } else throw unknownKind(kind);
   }
 
   private takeGroupFrame(from: ReplicaId, group: string, body: Packable, nowMs: number): void {
@@ -273,18 +302,18 @@ export class Host implements PeerHandler {
     if (replica === undefined) {
       this.refused.unknownGroup += 1;
       if (kind === FrameKind.quiesce) this.sendGone(from, group);
-      if (kind === FrameKind.raft) this.ticker.campaigns.heardAhead(from, nowMs);
+      if (kind === FrameKind.raft) this.campaigns.heardAhead(from, nowMs);
       return;
     }
     switch (kind) {
       case FrameKind.raft: {
         const message = plausible(messageFromWire(from, this.self, content), replica.raft.term);
         replica.step({ kind: "message", message });
-        if (message.kind === "vote_request") this.ticker.campaigns.asked(message, replica, nowMs);
+        if (message.kind === "vote_request") this.campaigns.asked(message, replica, nowMs);
         break;
       }
       case FrameKind.quiesce:
-        this.ticker.beats.onQuiesce(from, replica, quiesceCodec.decode(content, "quiesce"), nowMs);
+        this.beats.onQuiesce(from, replica, quiesceCodec.decode(content, "quiesce"), nowMs);
         break;
       case FrameKind.gone:
         if (replica.isLeader || replica.raft.leader === from) {
@@ -294,8 +323,8 @@ export class Host implements PeerHandler {
       case FrameKind.opened:
         replica.questions.answer(from);
         // It has no leader yet, or was missed while its group rested.
-        if (replica.isLeader) this.ticker.returns.opened(replica, nowMs);
-        else this.ticker.campaigns.memberOpened(replica);
+        if (replica.isLeader) this.returns.opened(replica, nowMs);
+        else this.campaigns.memberOpened(replica);
         break;
       case FrameKind.acknowledged:
         replica.questions.take(from, claimCodec.decode(content, "acknowledgement"));
@@ -312,22 +341,10 @@ export class Host implements PeerHandler {
         replica.divergence.take(from, stateSumCodec.decode(content, "state checksum"));
         break;
       case FrameKind.wake:
-        this.ticker.beats.wake(replica, from);
-        break;
-      case FrameKind.snapshotOffer:
-        this.transfers.onOffer(from, replica, offerCodec.decode(content, "snapshot offer"));
-        break;
-      case FrameKind.snapshotWanted:
-        this.transfers.onWanted(from, replica, wantedCodec.decode(content, "snapshot position"));
-        break;
-      case FrameKind.snapshotChunk:
-        this.transfers.onChunk(from, replica, chunkCodec.decode(content, "snapshot chunk"));
-        break;
-      case FrameKind.snapshotRefused:
-        this.transfers.onRefused(from, replica, refusedCodec.decode(content, "snapshot refusal"));
+        this.beats.wake(replica, from);
         break;
       default:
-        throw new TrilogError("malformed", `Cannot route frame: unknown kind ${kind}`);
+        this.transfers.take(from, replica, kind, content);
     }
   }
 
@@ -342,7 +359,7 @@ export class Host implements PeerHandler {
       time: new SteadyTime(clock),
       random,
       logger,
-      sendMessage: (group: string, message: Message) =>
+      sendMessage: (group, message) =>
         transport.send(message.to, group, bodies.bodyOf(group, message)),
       sendFrame: (to, group, body) => transport.send(to, group, body),
       markDirty: (replica) => {
@@ -353,16 +370,16 @@ export class Host implements PeerHandler {
         this.unsynced.add(replica);
         this.scheduleTurn();
       },
-      lateness: this.ticker.lateness,
-      wake: (replica, input) => this.ticker.beats.wake(replica, input && senderOf(input)),
-      restsWith: (replica, member) => this.ticker.beats.restsWith(replica, member),
+      lateness: this.lateness,
+      wake: (replica, input) => this.beats.wake(replica, input && senderOf(input)),
+      restsWith: (replica, member) => this.beats.restsWith(replica, member),
       startSnapshotTransfer: (replica, to) => this.transfers.start(replica, to),
       membershipChanged: (membership) => this.noteAddresses(membership),
       membershipCommitted: (replica, membership, previous) =>
         this.options.onMembership?.(replica.group, membership, previous),
       reachLevel: (level) => this.options.onLevel?.(level),
       wantedLevel: () => this.options.wantedLevel?.() ?? FIRST_LEVEL,
-      addressOf: (id, node) => this.addressOf(id, node),
+      addressOf: (id, node) => this.options.addressesOf?.(id, node)[0] ?? node.address,
       silentMs: (id) => clock.monotonicMs() - (this.heardMs.get(id) ?? this.startedMs),
       failed: (replica, error) => this.guarded(() => this.groupFailed(replica.group, error)),
       fatal: (error) => this.fatal(error),
@@ -371,12 +388,7 @@ export class Host implements PeerHandler {
 
   /** When a member was last heard by a leader here, for people: at rest by its replies to beats. */
   memberHeardMs({ id, lastHeardMs }: ProgressStatus): number | null {
-    return lastHeardMs === null ? null : Math.max(lastHeardMs, this.ticker.beats.repliedMs(id));
-  }
-
-  /** Where a member is dialled from here. */
-  addressOf(id: ReplicaId, node: NodeInfo): string {
-    return this.options.addressesOf?.(id, node)[0] ?? node.address;
+    return lastHeardMs === null ? null : Math.max(lastHeardMs, this.beats.repliedMs(id));
   }
 
   private noteAddresses(membership: Membership): void {
@@ -423,7 +435,8 @@ export class Host implements PeerHandler {
     } catch (error) {
       return this.groupFailed(replica.group, error);
     }
-    this.ticker.processed(replica);
+    if (replica.raft.leader !== null) this.campaigns.found(replica);
+    replica.tickDueMs = Math.min(replica.tickDueMs, replica.nextTickMs);
   }
 
   /** Wrong files and wrong states concern one group; anything else is about the whole process. */
@@ -456,22 +469,52 @@ export class Host implements PeerHandler {
     this.guarded(() => this.pacer.timed(() => replica.syncNow()));
   }
 
+  /** While all rest only beats are due, and rarer ones: to wake costs more than a beat. */
   private tickLater(): void {
     const { clock } = this.options;
-    const delayMs = this.ticker.plan();
+    const rests = this.active.size === 0 && this.campaigns.isIdle;
+    const delayMs = Math.max(this.tickMs, rests ? sparingPauseMs(this.options) : 0);
+    this.lateness.plannedMs = delayMs;
     this.nextTick = clock.after(clock.sharedDelay?.(delayMs) ?? delayMs, () => {
       this.nextTick = null;
       if (this.stopped) return;
-      this.guarded(() => this.ticker.tick());
+      this.guarded(() => this.tick());
       this.tickLater();
     });
   }
 
-  /** While all rested the next tick was a long time off. */
-  private hurry(): void {
-    if (this.nextTick === null) return;
+  /** A replica ticks from now on. */
+  private activate(replica: Replica): void {
+    replica.tickDueMs = -Infinity;
+    const isFirst = this.active.size === 0;
+    this.active.add(replica);
+    this.woken.add(replica);
+    if (!isFirst || this.nextTick === null) return;
+    // While all rested the next tick was a long time off.
     this.nextTick.cancel();
     this.tickLater();
+  }
+
+  /** A leader's heartbeats leave within the tick, before the bulk work of the next turn. */
+  private tick(): void {
+    const { clock, electionTimeoutMs } = this.options;
+    const nowMs = clock.monotonicMs();
+    this.marks.tick(nowMs);
+    const starvation = this.lateness.tick(nowMs);
+    this.lateness.crowdMs = crowdPatienceMs(this.groups.size, electionTimeoutMs);
+    this.campaigns.tick(nowMs, starvation !== undefined);
+    this.returns.tick(nowMs, electionTimeoutMs + this.lateness.crowdMs);
+    for (const replica of this.active) if (nowMs >= replica.tickDueMs) this.tickOne(replica, nowMs);
+    this.beats.tick(nowMs, starvation);
+  }
+
+  private tickOne(replica: Replica, nowMs: number): void {
+    const quiet = !this.dirty.has(replica);
+    if (quiet && this.beats.tryQuiesce(replica, nowMs)) return;
+    const held = replica.raft.isCampaignDue(nowMs) && !this.campaigns.mayBegin(replica, nowMs);
+    replica.step({ kind: "tick", held });
+    replica.tickDueMs = replica.nextTickMs;
+    if (quiet && this.dirty.delete(replica)) this.process(replica);
   }
 
   private guarded(run: () => void): void {
@@ -499,3 +542,9 @@ function senderOf(input: Input): ReplicaId | null {
 const OF_ONE_GROUP: readonly ErrorCode[] = ["corrupt", "rolled_back", "diverged"];
 /** Longest time that a turn keeps the process from reading, sending and ticking. */
 const STRETCH_MS = 10;
+/** Quiet for so many heartbeats, a group becomes quiescent. */
+const QUIESCE_HEARTBEATS = 4;
+/** Timeouts grow by at most this many election timeouts while the processor is short. */
+const PATIENCE_TIMEOUTS = 2;
+const MIN_TICK_MS = 2;
+const TICKS_PER_HEARTBEAT = 5;

@@ -21,15 +21,11 @@ export function missingQuorum({ self, membership, silentMs }: Hearing): string |
   for (const voters of [membership.voters, membership.outgoing]) {
     const silent = voters.filter((id) => id !== self && silentMs(id) > LEADERLESS_MS);
     if (silent.length === 0 || 2 * (voters.length - silent.length) > voters.length) continue;
-    const names = silent.map((id) => label(membership, id)).sort();
+    const { nodes } = membership;
+    const names = silent.map((id) => nodes[id] ? `${nodes[id].name} (${nodes[id].address})` : id);
     const shortestMs = Math.min(...silent.map(silentMs));
     const seconds = Math.max(1, Math.round(shortestMs / 1_000));
-    return `${listed(names)} not heard for ${seconds} s`;
+    return `${listed(names.sort())} not heard for ${seconds} s`;
   }
   return null;
-}
-
-function label({ nodes }: Membership, id: ReplicaId): string {
-  const node = nodes[id];
-  return node === undefined ? id : `${node.name} (${node.address})`;
 }

@@ -3,9 +3,9 @@
  * settled exactly once.
  */
 
-import { TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import type { Entry, Index, LogId, Outcome, ReplicaId } from "../raft/types.ts";
+import type { Entry, Index, LogId, Outcome, RejectReason, ReplicaId } from "../raft/types.ts";
 import type { Applied } from "./replica_types.ts";
 
 interface Proposal {
@@ -111,7 +111,9 @@ export class PendingRequests {
     const request = this.asked.get(outcome.requestId) ?? this.reads.get(outcome.requestId);
     this.asked.delete(outcome.requestId);
     this.reads.delete(outcome.requestId);
-    request?.reject(rejection(outcome, group, this.addressOf(outcome.leader)));
+    const [code, act, state] = REJECTIONS[outcome.reason];
+    const leader = code === "not_leader" ? this.addressOf(outcome.leader) : undefined;
+    request?.reject(new TrilogError(code, `Cannot ${act} ${group}: ${state}`, { leader }));
   }
 
   /** An entry is applied: its proposal is done, or another term's entry took its place. */
@@ -124,9 +126,8 @@ export class PendingRequests {
       if (this.held === null) proposal.resolve(applied);
       else this.held.push({ settle: () => proposal.resolve(applied), reject: proposal.reject });
     } else {
-      proposal.reject(
-        new TrilogError("not_leader", "Cannot commit command: another leader's took its place"),
-      );
+      const message = "Cannot commit command: another leader's took its place";
+      proposal.reject(new TrilogError("not_leader", message));
     }
   }
 
@@ -150,7 +151,7 @@ export class PendingRequests {
     for (const [at, proposal] of this.inLog) {
       if (at > index) continue;
       this.inLog.delete(at);
-      proposal.reject(unknownOutcome("a snapshot replaced the log", undefined));
+      proposal.reject(unknownOutcome("a snapshot replaced the log"));
     }
     this.readsUpTo(index);
   }
@@ -164,7 +165,7 @@ export class PendingRequests {
   }
 
   rejectAll(error: TrilogError): void {
-    const unknown = unknownOutcome("the replica is closing", undefined);
+    const unknown = unknownOutcome("the replica is closing");
     for (const proposal of this.inLog.values()) proposal.reject(unknown);
     for (const answer of this.held?.splice(0) ?? []) answer.reject(unknown);
     for (const request of this.asked.values()) request.reject(error);
@@ -177,40 +178,22 @@ export class PendingRequests {
   }
 }
 
-function unknownOutcome(state: string, leader: string | undefined): TrilogError {
+function unknownOutcome(state: string, leader?: string): TrilogError {
   return new TrilogError("outcome_unknown", `Cannot determine the outcome of command: ${state}`, {
     leader,
   });
 }
 
-function rejection(outcome: Rejected, group: string, leader: string | undefined): TrilogError {
-  const details = { leader };
-  switch (outcome.reason) {
-    case "not_leader":
-    case "leadership_lost":
-      return new TrilogError("not_leader", `Cannot serve ${group}: not its leader`, details);
-    case "transferring":
-      return new TrilogError(
-        "not_leader",
-        `Cannot serve ${group}: leadership is being handed over`,
-        details,
-      );
-    case "overloaded":
-      return new TrilogError("overloaded", `Cannot write to ${group}: too much is under way`);
-    case "not_ready":
-      return new TrilogError(
-        "unavailable",
-        `Cannot change members of ${group}: its leader was just elected`,
-      );
-    case "membership_change_in_progress":
-      return new TrilogError(
-        "membership_change_in_progress",
-        `Cannot change members of ${group}: another change is under way`,
-      );
-    case "invalid_membership":
-      return new TrilogError(
-        "invalid_membership",
-        `Cannot change members of ${group}: no such membership is possible`,
-      );
-  }
-}
+const REJECTIONS: Record<RejectReason, readonly [code: ErrorCode, act: string, state: string]> = {
+  not_leader: ["not_leader", "serve", "not its leader"],
+  leadership_lost: ["not_leader", "serve", "not its leader"],
+  transferring: ["not_leader", "serve", "leadership is being handed over"],
+  overloaded: ["overloaded", "write to", "too much is under way"],
+  not_ready: ["unavailable", "change members of", "its leader was just elected"],
+  membership_change_in_progress: [
+    "membership_change_in_progress",
+    "change members of",
+    "another change is under way",
+  ],
+  invalid_membership: ["invalid_membership", "change members of", "no such membership is possible"],
+};

@@ -4,13 +4,11 @@
  * on it, a broker many.
  */
 
-import { type Clock, sleep, type Timer } from "../../base/clock.ts";
+import { sleep, type Timer } from "../../base/clock.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
 import type { Histogram } from "../../base/metrics.ts";
-import type { Random } from "../../base/prng.ts";
 import { type NetCounters, newCounters } from "../net/counters.ts";
 import { noUsers, type UserDirectory } from "../net/credentials.ts";
 import { type HandshakePolicy, judgeByRecord, type RemoteIdentity } from "../net/handshake.ts";
@@ -21,7 +19,7 @@ import { TcpPeers } from "../net/peers.ts";
 import { RpcServer } from "../net/rpc.ts";
 import { RpcClient } from "../net/rpc_client.ts";
 import type { Sockets } from "../net/socket.ts";
-import type { Membership, NodeInfo, ReplicaId } from "../raft/types.ts";
+import type { ReplicaId } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
 import {
   type DataDirectory,
@@ -32,7 +30,10 @@ import type { RequireKnownState } from "../storage/known_versions.ts";
 import { type HandOver, handOverLeaderships } from "./hand_over.ts";
 import { Host, type HostOptions } from "./host.ts";
 
-export interface ProcessOptions {
+type Surroundings = "clock" | "random" | "logger" | "heartbeatMs" | "electionTimeoutMs";
+type Hooks = "addressesOf" | "onMembership" | "onCorrupt" | "wantedLevel";
+
+export interface ProcessOptions extends Pick<HostOptions, Surroundings | Hooks> {
   /** Node name such as `a1`. */
   readonly name: string;
   /** `host:port` to bind; port 0 picks one. */
@@ -48,11 +49,6 @@ export interface ProcessOptions {
   readonly disk: Disk;
   /** Most connections that others may have to this process; `limits.connections` by default. */
   readonly maxConnections?: number;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly heartbeatMs: number;
-  readonly electionTimeoutMs: number;
   readonly newIdentity: () => string;
   /** See `DataDirectoryOptions`. */
   readonly requireKnownState?: RequireKnownState;
@@ -66,16 +62,10 @@ export interface ProcessOptions {
   readonly syncTimes?: Histogram;
   /** Called once when the process must end: its disk failed, or its identity is refused by others. */
   readonly onFatal: (error: unknown) => void;
-  /** See `HostOptions`. */
-  readonly addressesOf?: (id: ReplicaId, node: NodeInfo) => readonly string[];
   /** Why an identity of a node of this name was superseded, where that is known. */
   readonly whyFormer?: (name: string) => string | undefined;
-  readonly onMembership?: (group: string, membership: Membership, previous: Membership) => void;
-  readonly onCorrupt?: (group: string, error: TrilogError) => void;
   /** The highest level that this process takes part in; default: that of this build. */
   readonly maxLevel?: number;
-  /** See `HostOptions`. */
-  readonly wantedLevel?: () => number;
 }
 
 /** Start numbers are `counter * 2^20 + random`: two starts of one copied directory differ. */
@@ -135,7 +125,9 @@ export class ServerProcess {
       logger,
       counters,
       sockets,
-      onRefused: (error) => this.refusedByPeer(error),
+      onRefused: (error) => {
+        if (ENDING.includes(error.code)) options.onFatal(this.withAdvice(error));
+      },
     });
     const { rpc, peers } = this;
     const { maxConnections = limits.connections, users = noUsers } = options;
@@ -165,12 +157,10 @@ export class ServerProcess {
       address: () => this.address,
       onAddress: (peer, address) => this.peers.noteAddress(peer, address),
       onLevel: (level) => this.directory.reachLevel(level),
-      ...(options.wantedLevel === undefined ? {} : { wantedLevel: options.wantedLevel }),
-      ...(options.addressesOf === undefined ? {} : { addressesOf: options.addressesOf }),
-      ...(options.onCorrupt === undefined ? {} : { onCorrupt: options.onCorrupt }),
-      onMembership: (group, membership, previous) => {
-        options.onMembership?.(group, membership, previous);
-      },
+      wantedLevel: options.wantedLevel,
+      addressesOf: options.addressesOf,
+      onCorrupt: options.onCorrupt,
+      onMembership: (...change) => options.onMembership?.(...change),
     });
   }
 
@@ -201,7 +191,8 @@ export class ServerProcess {
     this.directory.supersede(id);
     this.storeLater();
     this.peers.forget(id);
-    this.mux.disconnect(id, judgeSuperseded(id));
+    const message = `Cannot admit ${id}: it is no longer a member`;
+    this.mux.disconnect(id, new TrilogError("superseded", message));
   }
 
   /**
@@ -270,16 +261,14 @@ export class ServerProcess {
     const why = record.superseded ? this.options.whyFormer?.(peer.name) : undefined;
     const refusal = judgeByRecord(peer, record, why) ?? judgeLevel(peer, directory.level);
     if (refusal !== null) return refusal;
+    const starts = Math.floor(peer.startCounter / START_NONCES);
     // One start a second for half a year. What is remembered is never lowered, so an absurd number
     // would keep the real peer out for good.
     if (peer.startCounter > highestStartCounter + 2 ** 24 * START_NONCES) {
-      const state = `no directory was started ${
-        Math.floor(peer.startCounter / START_NONCES)
-      } times`;
+      const state = `no directory was started ${starts} times`;
       return new TrilogError("bad_handshake", `Cannot admit ${peer.name} (${id}): ${state}`);
     }
-    const sameStart = Math.floor(peer.startCounter / START_NONCES) ===
-      Math.floor(highestStartCounter / START_NONCES);
+    const sameStart = starts === Math.floor(highestStartCounter / START_NONCES);
     if (sameStart && peer.startCounter !== highestStartCounter) {
       const message = `Cannot admit ${peer.name} (${id}): its data directory was rolled back, ` +
         "another start with the same number was seen";
@@ -303,10 +292,6 @@ export class ServerProcess {
       }
       this.storeLater();
     });
-  }
-
-  private refusedByPeer(error: TrilogError): void {
-    if (ENDING.includes(error.code)) this.options.onFatal(this.withAdvice(error));
   }
 
   /** Where an operator has to act, the error says what to do. */
@@ -339,8 +324,4 @@ function judgeLevel({ name, replicaId, ...peer }: RemoteIdentity, level: number)
   const state = `its trilog takes part up to level ${levelOf(peer)}, and the cluster has level ` +
     `${level}: start a newer one there`;
   return new TrilogError("unsupported_version", `Cannot admit ${name} (${replicaId}): ${state}`);
-}
-
-function judgeSuperseded(id: ReplicaId): TrilogError {
-  return new TrilogError("superseded", `Cannot admit ${id}: it is no longer a member`);
 }

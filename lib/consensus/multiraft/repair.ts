@@ -36,11 +36,12 @@
  */
 
 import type { Timer } from "../../base/clock.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { quorumVote } from "../raft/quorum.ts";
 import type { Entry, Index, ReplicaId } from "../raft/types.ts";
-import { isDiskFull } from "../storage/disk.ts";
+import { isCorrupt } from "../storage/corrupt_file.ts";
+import { fits, isDiskFull } from "../storage/disk.ts";
 import type { Damage, LogStore } from "../storage/store.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import { entriesCodec, FrameKind, rangeCodec } from "./frames.ts";
@@ -102,20 +103,11 @@ export class Repair<Hosted extends Repaired> {
     try {
       return this.store.read(from, maxBytes);
     } catch (thrown) {
-      const error = toTrilogError(thrown);
-      if (error.code !== "corrupt" || this.others().length === 0) throw thrown;
+      if (!isCorrupt(thrown) || this.others().length === 0) throw thrown;
       if (later !== undefined) this.waiting.push(later);
-      this.begin(from, error);
+      this.begin(from, thrown);
       return null;
     }
-  }
-
-  /** The same, but throws `unavailable` while a repair is under way. */
-  readNow(from: Index, maxBytes: number): Entry[] {
-    const entries = this.read(from, maxBytes);
-    if (entries !== null) return entries;
-    const state = "they have rotted here and are being repaired from another replica";
-    throw new TrilogError("unavailable", `Cannot read entries of ${this.replica.group}: ${state}`);
   }
 
   /** Ends: the replica is closed. */
@@ -137,20 +129,16 @@ export class Repair<Hosted extends Repaired> {
     const { damage } = this;
     if (damage === null || first !== damage.first || first > damage.last) return;
     const fitting = this.fitting(damage, entries);
-    if (fitting.length === 0) {
-      const { checkpoints } = this.replica;
-      const end = this.endOfSegment(damage);
-      // The log has lost them meanwhile, at its beginning or at its end.
-      const isGone = end < checkpoints.neededFrom || first > this.store.lastIndex();
-      if (isGone) return this.goOn(null);
-      if (this.mayBeReplaced(first)) return;
-      this.without.add(peer);
-      if (!this.others().every((id) => this.without.has(id))) {
-        if (peer === this.asked) this.ask(damage);
-      } else if (!checkpoints.canDoWithout(end) && this.canBeRebuilt) throw this.error!;
-      return;
-    }
-    this.mend(damage, fitting);
+    if (fitting.length > 0) return this.mend(damage, fitting);
+    const { checkpoints } = this.replica;
+    const end = this.endOfSegment(damage);
+    // The log has lost them meanwhile, at its beginning or at its end.
+    if (end < checkpoints.neededFrom || first > this.store.lastIndex()) return this.goOn(null);
+    if (this.mayBeReplaced(first)) return;
+    this.without.add(peer);
+    if (!this.others().every((id) => this.without.has(id))) {
+      if (peer === this.asked) this.ask(damage);
+    } else if (!checkpoints.canDoWithout(end) && this.canBeRebuilt) throw this.error!;
   }
 
   /** The last entry that may not be found behind the damage: the log is dropped by whole segments. */
@@ -195,17 +183,15 @@ export class Repair<Hosted extends Repaired> {
   private locate(): void {
     const from = this.unread;
     if (from === null) return;
-    try {
+    const isLocated = fits(() => {
       const damage = this.store.findDamage(from);
       // A read that failed once may succeed now; one that fails again is beyond repair.
       if (damage === null) this.store.read(from, 1);
       this.unread = null;
       this.goOn(damage);
-    } catch (thrown) {
-      // Closing the newest segment needs room.
-      if (!isDiskFull(thrown)) throw thrown;
-      this.after(ASK_EVERY_MS, () => this.locate());
-    }
+    });
+    // Closing the newest segment needs room.
+    if (!isLocated) this.after(ASK_EVERY_MS, () => this.locate());
   }
 
   /** Entries from the first damaged one on, as far as they are those of this log. */

@@ -31,14 +31,12 @@ import {
 import { fits } from "../storage/disk.ts";
 import type { LogStore } from "../storage/store.ts";
 import { Acknowledged } from "./acknowledged.ts";
-import { isActivity, isEcho, isVote } from "./activity.ts";
 import { AppliedState } from "./applied_state.ts";
 import { firstLeaderOf } from "./campaigns.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import { Divergence } from "./divergence.ts";
 import { isHiddenBy } from "./rejoin_fence.ts";
-import { LeadershipWatch } from "./leadership_watch.ts";
-import { LogFetches } from "./log_fetches.ts";
+import { LEADERLESS_MS, missingQuorum } from "./missing_quorum.ts";
 import { PendingRequests } from "./pending.ts";
 import { Questions } from "./questions.ts";
 import { raiseBeforeCommand } from "./raising.ts";
@@ -75,7 +73,7 @@ export class Replica {
   firstLeader: ReplicaId | null;
   waitsForTurn = false;
 
-  private readonly pending: PendingRequests;
+  private readonly pending = new PendingRequests((id) => this.addressOf(id));
   private readonly writes: WriteQueue;
   private readonly stamps: Stamps;
   private readonly listeners = new Set<AppliedListener>();
@@ -87,10 +85,14 @@ export class Replica {
   private knownMembership: Membership | null = null;
   /** Committed behind a snapshot that waits to be adopted: applied after it. */
   private committedAfterSnapshot: readonly Entry[] = [];
-  private readonly leadership: LeadershipWatch<Replica>;
+  /** The term in which it was last seen to lead; 0 once it was seen not to. */
+  private ledTerm = 0;
+  /** Since when no leader is known here; null while one is. */
+  private leaderlessSinceMs: number | null = null;
   /** Time without running that the core knows of; see `Lateness.lostMs`. */
   private lostMs: number;
-  private readonly fetches: LogFetches;
+  /** Reads that found no descriptor: an empty answer would mean that the entries are gone. */
+  private readonly waitingFetches: Fetch[] = [];
   private retryTimer: Timer | null = null;
   /** The core is asked for its output again in any case: an input needs no other turn. */
   private isProcessing = false;
@@ -131,12 +133,7 @@ export class Replica {
     this.questions = new Questions(context, this, new Acknowledged(opened, options.rejoinFence));
     this.stamps = new Stamps(context.time, context.clock);
     this.writes = new WriteQueue(this.store, hardState, (meta) => this.adopted(meta));
-    const { clock } = context;
-    this.fetches = new LogFetches((one) => this.fetch(one), clock, () => context.markDirty(this));
-    this.pending = new PendingRequests((id) => this.addressOf(id));
     this.divergence = new Divergence(context, this, this.pending, this.logger);
-    const isLogged = this.observer?.logsLeadership === true;
-    this.leadership = new LeadershipWatch(context, this, this.pending, this.logger, isLogged);
     this.noticeMembership();
   }
 
@@ -185,9 +182,12 @@ export class Replica {
     return node === undefined ? undefined : this.context.addressOf(replica!, node);
   }
 
-  /** See {@link LeadershipWatch.missingQuorum}. */
+  /** The voters that keep this group without a leader, in words; null while it has or may get one. */
   missingQuorum(): string | null {
-    return this.leadership.missingQuorum();
+    const { self, clock, silentMs } = this.context;
+    const sinceMs = this.leaderlessSinceMs;
+    if (sinceMs === null || clock.monotonicMs() - sinceMs < LEADERLESS_MS) return null;
+    return missingQuorum({ self, membership: this.raft.membership, silentMs });
   }
 
   /** Whether a member rests with this quiescent leader: one that was gone does not. */
@@ -256,7 +256,11 @@ export class Replica {
    * `unavailable` while they are repaired after rot, `corrupt` where nothing can repair them.
    */
   readCommitted(from: Index, maxBytes: number): Entry[] {
-    const entries = this.repair.readNow(from, maxBytes);
+    const entries = this.repair.read(from, maxBytes);
+    if (entries === null) {
+      const state = "they have rotted here and are being repaired from another replica";
+      throw new TrilogError("unavailable", `Cannot read entries of ${this.group}: ${state}`);
+    }
     while (entries.length > 0 && entries[entries.length - 1].index > this.appliedIndex) {
       entries.pop();
     }
@@ -276,12 +280,8 @@ export class Replica {
 
   /** Takes one input into the core; what follows from it happens in the host's next turn. */
   step(input: Input): void {
-    if (
-      this.closed || (this.quiescent && isEcho(input, this.raft)) ||
-      isHiddenBy(this.rejoinFence, input, this.raft.last)
-    ) {
-      return;
-    }
+    if (this.closed || (this.quiescent && isEcho(input, this.raft))) return;
+    if (isHiddenBy(this.rejoinFence, input, this.raft.last)) return;
     const nowMs = this.context.clock.monotonicMs();
     if (input.kind === "tick") {
       this.questions.tick(nowMs);
@@ -323,8 +323,7 @@ export class Replica {
   /** Carries out everything the core wants done; see the file's head. */
   process(): void {
     if (this.closed) return;
-    this.fetches.retry();
-    if (this.diskFull && this.retryTimer === null) this.retryWrites();
+    if (this.retryTimer === null) this.retry();
     this.isProcessing = true;
     try {
       for (let ready = this.raft.takeReady(); ready !== null; ready = this.raft.takeReady()) {
@@ -334,7 +333,7 @@ export class Replica {
     } finally {
       this.isProcessing = false;
     }
-    this.leadership.notice();
+    this.noticeLeadership();
     this.noticeMembership();
   }
 
@@ -393,7 +392,7 @@ export class Replica {
     this.write(ready);
     if (!this.writes.adopting) this.apply(ready.committed);
     else if (ready.committed.length > 0) this.committedAfterSnapshot = ready.committed;
-    this.fetches.take(ready.fetches);
+    for (const fetch of ready.fetches) this.fetch(fetch);
     for (const to of ready.snapshotsToSend) this.context.startSnapshotTransfer(this, to);
   }
 
@@ -405,8 +404,13 @@ export class Replica {
   /** Old entries for a follower or for this replica; where they have rotted, after their repair. */
   private fetch(fetch: Fetch): void {
     const { to, from, maxBytes } = fetch;
-    const entries = this.repair.read(from, maxBytes, () => this.fetches.take([fetch]));
-    if (entries !== null) this.step({ kind: "fetched", to, entries });
+    const isRead = fits(() => {
+      const entries = this.repair.read(from, maxBytes, () => this.fetch(fetch));
+      if (entries !== null) this.step({ kind: "fetched", to, entries });
+    });
+    if (isRead) return;
+    this.waitingFetches.push(fetch);
+    this.retryLater();
   }
 
   private settle(outcome: Outcome): void {
@@ -417,31 +421,36 @@ export class Replica {
 
   private write(ready: Ready): void {
     const held = ready.messagesAfterSync;
+    const wasFull = this.diskFull;
     const result = this.writes.take(ready);
     if (result === "nothing_unsynced") {
       for (const message of held) this.send(message);
       return;
     }
-    if (this.diskFull && this.retryTimer === null) {
+    if (this.diskFull && !wasFull) {
       this.logger.warn("the disk is full: entries wait in memory until there is room");
-      this.retryWritesLater();
+      this.retryLater();
     }
     if (this.writes.wantsSync) this.context.markUnsynced(this);
     // A segment that has just begun behind all that is applied: the state as of it is here now.
     if (ready.entries.length > 0) this.checkpoint();
   }
 
-  /** The disk was full: the host's next turns try again, until everything resumes by itself. */
-  private retryWritesLater(): void {
-    this.retryTimer = this.context.clock.after(DISK_FULL_RETRY_MS, () => {
+  /** What found no room or no descriptor is repeated by one timer, until it succeeds. */
+  private retryLater(): void {
+    this.retryTimer ??= this.context.clock.after(RETRY_MS, () => {
       this.retryTimer = null;
       this.context.markDirty(this);
     });
   }
 
-  private retryWrites(): void {
+  private retry(): void {
+    if (this.waitingFetches.length > 0) {
+      for (const fetch of this.waitingFetches.splice(0)) this.fetch(fetch);
+    }
+    if (!this.diskFull) return;
     if (this.writes.retry()) this.logger.info("the disk has room again: waiting entries written");
-    else this.retryWritesLater();
+    else this.retryLater();
     if (this.writes.wantsSync) this.context.markUnsynced(this);
   }
 
@@ -456,7 +465,7 @@ export class Replica {
     this.checkpoints.adopted(meta, this.machine);
     this.divergence.restored();
     const { membership } = this.applied.meta;
-    this.applied.adopted(meta);
+    this.applied.meta = meta;
     this.context.membershipCommitted(this, meta.membership, membership);
     this.pending.supersededBySnapshot(meta.last.index);
     this.logger.info("installed a snapshot", { index: meta.last.index, term: meta.last.term });
@@ -490,6 +499,26 @@ export class Replica {
     if (this.checkpoints.dueAfter(meta.last.index)) this.checkpoints.begin(this.machine, meta);
   }
 
+  /**
+   * Requests that a deposed leader had accepted may or may not survive: say so at once, so that
+   * clients repeat them elsewhere under the same session and sequence.
+   */
+  private noticeLeadership(): void {
+    const { term, leader } = this.raft;
+    if (this.isLeader) {
+      const isNews = this.ledTerm !== term && !this.observer?.logsLeadership;
+      if (isNews) this.logger.info("became leader", { term });
+      this.ledTerm = term;
+    } else if (this.ledTerm !== 0 || this.pending.hasAccepted) {
+      // A term as the leader may also begin and end within one turn.
+      if (this.ledTerm !== 0) this.logger.info("is no longer leader", { term });
+      this.ledTerm = 0;
+      this.pending.leadershipLost(this.group, this.leaderAddress());
+    }
+    if (leader !== null) this.leaderlessSinceMs = null;
+    else this.leaderlessSinceMs ??= this.context.clock.monotonicMs();
+  }
+
   /** A membership is effective as soon as it is in the log: addresses are needed then. */
   private noticeMembership(): void {
     const { membership } = this.raft;
@@ -503,4 +532,37 @@ export class Replica {
   }
 }
 
-const DISK_FULL_RETRY_MS = 200;
+const RETRY_MS = 200;
+
+/**
+ * Whether a client or an operator wants something of a leader. Elections, heartbeats and what follows
+ * from a command are no reason to stay awake: the core says itself when it has nothing left to do.
+ */
+function isActivity(input: Input): boolean {
+  return input.kind === "message"
+    ? input.message.kind === "read_index_request"
+    : ACTS.has(input.kind);
+}
+
+const ACTS: ReadonlySet<Input["kind"]> = new Set([
+  "propose",
+  "read",
+  "change_members",
+  "transfer_leadership",
+]);
+
+/** Whether another replica campaigns. */
+function isVote(input: Input): boolean {
+  return input.kind === "message" && input.message.kind === "vote_request";
+}
+
+/**
+ * Whether an input to a quiescent replica only answers the last heartbeats before its leader's group
+ * becomes quiescent: that is no reason to wake.
+ */
+function isEcho(input: Input, raft: Raft): boolean {
+  if (input.kind !== "message") return false;
+  const { message } = input;
+  return message.kind === "heartbeat_response" && message.term === raft.term &&
+    message.lastSynced === raft.lastIndex;
+}

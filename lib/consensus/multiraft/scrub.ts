@@ -9,11 +9,10 @@
  * until the pages are read again.
  */
 
-import type { Clock } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
 import type { Index } from "../raft/types.ts";
 import type { Replica } from "./replica.ts";
+import type { ReplicaContext } from "./replica_context.ts";
 
 export interface ScrubOptions {
   /** Most bytes of entries read in a second. */
@@ -39,31 +38,23 @@ export class Scrub {
   private current: string | null = null;
 
   constructor(
-    private readonly clock: Clock,
-    private readonly logger: Logger,
+    private readonly context: ReplicaContext<Replica>,
     private readonly groups: ReadonlyMap<string, Replica>,
     private readonly options: ScrubOptions,
     private readonly stopped: () => boolean,
-    /** The disk has failed. */
-    private readonly fatal: (error: unknown) => void,
   ) {}
 
-  start(): void {
-    this.stepIn(STEP_MS);
-  }
-
-  private stepIn(delayMs: number): void {
-    const dueMs = this.clock.monotonicMs() + delayMs;
-    this.clock.after(delayMs, () => {
+  stepIn(delayMs: number = STEP_MS): void {
+    const { clock, fatal } = this.context;
+    const dueMs = clock.monotonicMs() + delayMs;
+    clock.after(delayMs, () => {
       if (this.stopped()) return;
-      const late = this.clock.monotonicMs() - dueMs > LATE_MS;
-      let passEnds: boolean;
       try {
-        passEnds = !late && !this.step();
+        const passEnds = clock.monotonicMs() - dueMs <= LATE_MS && !this.step();
+        this.stepIn(passEnds ? this.options.everyMs : STEP_MS);
       } catch (thrown) {
-        return this.fatal(thrown);
+        fatal(thrown);
       }
-      this.stepIn(passEnds ? this.options.everyMs : STEP_MS);
     });
   }
 
@@ -80,8 +71,7 @@ export class Scrub {
   }
 
   /** Reads on in one log; false where this pass is done with it. */
-  private read(replica: Replica): boolean {
-    const { store, repair } = replica;
+  private read({ group, store, repair }: Replica): boolean {
     const newest = store.segmentStarts().at(-1)?.first ?? 0;
     const from = Math.max(this.next, store.firstIndex());
     if (from >= newest || repair.underWay) return false;
@@ -95,19 +85,15 @@ export class Scrub {
       // The process may open no more files: the same stretch is read later.
       if (error.code === "disk_full") return true;
       if (error.code !== "corrupt") throw thrown;
-      this.logger.error("entries have rotted, and no other replica could repair them", {
-        group: replica.group,
-        from,
-        reason: error.message,
-      });
-      return this.skipSegment(replica, from);
+      const fields = { group, from, reason: error.message };
+      this.context.logger.error(
+        "entries have rotted, and no other replica could repair them",
+        fields,
+      );
+      const following = store.segmentStarts().find(({ first }) => first > from);
+      if (following === undefined) return false;
+      this.next = following.first;
     }
     return true;
-  }
-
-  private skipSegment({ store }: Replica, from: Index): boolean {
-    const following = store.segmentStarts().find(({ first }) => first > from);
-    this.next = following?.first ?? Infinity;
-    return following !== undefined;
   }
 }

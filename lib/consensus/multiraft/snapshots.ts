@@ -13,14 +13,15 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { type Clock, type Timer } from "../../base/clock.ts";
+import type { Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { ReplicaId, SnapshotMeta } from "../raft/types.ts";
-import { isDiskFull } from "../storage/disk.ts";
+import { isCorrupt } from "../storage/corrupt_file.ts";
+import { unlessFull } from "../storage/disk.ts";
+import { sameId } from "../storage/snapshot_format.ts";
 import type { SnapshotReader } from "../storage/store.ts";
 import {
   type Chunk,
@@ -29,24 +30,14 @@ import {
   type Offer,
   offerCodec,
   plausible,
-  type Refused,
   refusedCodec,
+  unknownKind,
   type Wanted,
   wantedCodec,
 } from "./frames.ts";
 import type { Replica } from "./replica.ts";
+import type { ReplicaContext } from "./replica_context.ts";
 import { SnapshotTask } from "./snapshot_task.ts";
-
-export interface SnapshotContext {
-  readonly self: ReplicaId;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  send(to: ReplicaId, group: string, body: Packable): void;
-  /** The disk has failed. */
-  fatal(error: unknown): void;
-  /** See `ReplicaContext`. */
-  reachLevel(level: number): void;
-}
 
 /** A snapshot on its way here. */
 interface Incoming {
@@ -96,28 +87,22 @@ export class SnapshotTransfers {
   /** Transfers that the follower refused, and until when it is not offered another. */
   private readonly refusedUntilMs = new Map<string, number>();
 
-  constructor(private readonly context: SnapshotContext) {}
+  constructor(private readonly context: ReplicaContext<Replica>) {}
 
   /** Starts sending the group's base snapshot; ends with `snapshot_sent` into the core. */
   start(replica: Replica, to: ReplicaId): void {
     const key = keyOf(replica.group, to);
     if (this.outgoing.has(key)) return;
     const reader = this.isBefore(this.refusedUntilMs, key) ? null : this.openBase(replica, to);
-    if (reader === null) {
-      replica.step({ kind: "snapshot_sent", to, ok: false });
-      return;
-    }
-    const { meta } = reader;
-    const term = replica.raft.term;
-    const offer = [
-      FrameKind.snapshotOffer,
-      offerCodec.encode({ term, meta, size: reader.size }),
-    ];
+    if (reader === null) return replica.step({ kind: "snapshot_sent", to, ok: false });
+    const { meta, size } = reader;
+    const { term } = replica.raft;
+    const offer = [FrameKind.snapshotOffer, offerCodec.encode({ term, meta, size })];
     const timer = this.repeatLater(key, 0);
     const release = replica.checkpoints.hold();
     const frame = { lastFrame: offer, sentOffset: null, repeats: 0, timer };
     this.outgoing.set(key, { replica, to, reader, term, release, ...frame });
-    this.context.send(to, replica.group, offer);
+    this.context.sendFrame(to, replica.group, offer);
   }
 
   /**
@@ -128,12 +113,7 @@ export class SnapshotTransfers {
     const meta = replica.checkpoints.base();
     if (meta === null) return null;
     const open = () => replica.store.openSnapshot(meta.last.index);
-    try {
-      return this.unlessRotted(replica, to, meta, open);
-    } catch (thrown) {
-      if (!isDiskFull(thrown)) throw thrown;
-      return null;
-    }
+    return unlessFull(() => this.unlessRotted(replica, to, meta, open), () => null);
   }
 
   /**
@@ -149,13 +129,10 @@ export class SnapshotTransfers {
     try {
       return checkpoints.unlessRotted(meta, read);
     } catch (thrown) {
-      const isRotten = thrown instanceof TrilogError && thrown.code === "corrupt";
-      if (!isRotten || repair.canBeRebuilt) throw thrown;
+      if (!isCorrupt(thrown) || repair.canBeRebuilt) throw thrown;
       const { clock, logger } = this.context;
-      logger.error("the state that a new member needs has rotted", {
-        group,
-        reason: thrown.message,
-      });
+      const { message: reason } = thrown;
+      logger.error("the state that a new member needs has rotted", { group, reason });
       const key = keyOf(group, to);
       this.refusedUntilMs.set(key, clock.monotonicMs() + REFUSED_MS);
       // While it is sent, nothing is trimmed.
@@ -177,14 +154,24 @@ export class SnapshotTransfers {
     }
   }
 
+  /** Takes a frame of a transfer; throws `malformed` for any other. */
+  take(from: ReplicaId, replica: Replica, kind: Packable, content: Packable): void {
+    if (kind === FrameKind.snapshotOffer) {
+      this.onOffer(from, replica, offerCodec.decode(content, "snapshot offer"));
+    } else if (kind === FrameKind.snapshotWanted) {
+      this.onWanted(from, replica, wantedCodec.decode(content, "snapshot position"));
+    } else if (kind === FrameKind.snapshotChunk) {
+      this.onChunk(from, replica, chunkCodec.decode(content, "snapshot chunk"));
+    } else if (kind === FrameKind.snapshotRefused) {
+      this.onRefused(from, replica, refusedCodec.decode(content, "snapshot refusal").index);
+    } else throw unknownKind(kind);
+  }
+
   /** A leader offers a snapshot to this replica. */
-  onOffer(from: ReplicaId, replica: Replica, offer: Offer): void {
+  private onOffer(from: ReplicaId, replica: Replica, offer: Offer): void {
     const { term, meta, size } = plausible(offer, replica.raft.term);
     const index = meta.last.index;
-    if (term < replica.raft.term) {
-      this.refuse(from, replica, index);
-      return;
-    }
+    if (term < replica.raft.term) return this.refuse(from, replica, index);
     if (replica.appliedIndex >= index) {
       // Already here, perhaps by an earlier transfer whose last answer was lost.
       this.answer(from, replica, { index, offset: size });
@@ -211,7 +198,7 @@ export class SnapshotTransfers {
     });
   }
 
-  onChunk(from: ReplicaId, replica: Replica, chunk: Chunk): void {
+  private onChunk(from: ReplicaId, replica: Replica, chunk: Chunk): void {
     const incoming = this.incoming.get(replica.group);
     const { index, offset, bytes, term, size } = plausible(chunk, replica.raft.term);
     // The last answer was lost, or another leader has sent the entries.
@@ -280,7 +267,7 @@ export class SnapshotTransfers {
 
   private refuse(to: ReplicaId, replica: Replica, index: number): void {
     const refused = refusedCodec.encode({ index });
-    this.context.send(to, replica.group, [FrameKind.snapshotRefused, refused]);
+    this.context.sendFrame(to, replica.group, [FrameKind.snapshotRefused, refused]);
   }
 
   /** What is stored stays. */
@@ -292,18 +279,12 @@ export class SnapshotTransfers {
   }
 
   /** The follower says which byte it wants next; the end means it has all. */
-  onWanted(from: ReplicaId, replica: Replica, { index, offset }: Wanted): void {
+  private onWanted(from: ReplicaId, replica: Replica, { index, offset }: Wanted): void {
     const key = keyOf(replica.group, from);
     const transfer = this.outgoing.get(key);
     if (transfer === undefined || transfer.reader.meta.last.index !== index) return;
-    if (replica.raft.role !== "leader" || replica.raft.term !== transfer.term) {
-      this.end(key, false);
-      return;
-    }
-    if (offset >= transfer.reader.size) {
-      this.end(key, true);
-      return;
-    }
+    if (isDeposed(transfer)) return this.end(key, false);
+    if (offset >= transfer.reader.size) return this.end(key, true);
     // Each repeated frame is answered, too. Were each answer, a repeat would never end.
     if (offset === transfer.sentOffset) return;
     const { reader, term } = transfer;
@@ -321,10 +302,10 @@ export class SnapshotTransfers {
     transfer.repeats = 0;
     transfer.timer.cancel();
     transfer.timer = this.repeatLater(key, 0);
-    this.context.send(from, replica.group, transfer.lastFrame);
+    this.context.sendFrame(from, replica.group, transfer.lastFrame);
   }
 
-  onRefused(from: ReplicaId, replica: Replica, { index }: Refused): void {
+  private onRefused(from: ReplicaId, replica: Replica, index: number): void {
     const key = keyOf(replica.group, from);
     if (this.outgoing.get(key)?.reader.meta.last.index !== index) return;
     this.refusedUntilMs.set(key, this.context.clock.monotonicMs() + REFUSED_MS);
@@ -333,15 +314,13 @@ export class SnapshotTransfers {
 
   private answer(to: ReplicaId, replica: Replica, wanted: Wanted): void {
     const body = [FrameKind.snapshotWanted, wantedCodec.encode(wanted)];
-    this.context.send(to, replica.group, body);
+    this.context.sendFrame(to, replica.group, body);
   }
 
   private tellCore(from: ReplicaId, replica: Replica, term: number, meta: SnapshotMeta): void {
     const to = this.context.self;
-    replica.step({
-      kind: "message",
-      message: { kind: "snapshot_installed", from, to, term, meta },
-    });
+    const message = { kind: "snapshot_installed", from, to, term, meta } as const;
+    replica.step({ kind: "message", message });
   }
 
   private repeatLater(key: string, repeats: number): Timer {
@@ -353,14 +332,10 @@ export class SnapshotTransfers {
     const transfer = this.outgoing.get(key);
     assert(transfer !== undefined, "a transfer's timer ends with it");
     transfer.repeats += 1;
-    const { replica } = transfer;
-    const deposed = replica.raft.role !== "leader" || replica.raft.term !== transfer.term;
-    if (deposed || transfer.repeats > REPEATS_BEFORE_GIVING_UP) {
-      this.end(key, false);
-      return;
-    }
+    const isVain = isDeposed(transfer) || transfer.repeats > REPEATS_BEFORE_GIVING_UP;
+    if (isVain) return this.end(key, false);
     transfer.timer = this.repeatLater(key, transfer.repeats);
-    this.context.send(transfer.to, replica.group, transfer.lastFrame);
+    this.context.sendFrame(transfer.to, transfer.replica.group, transfer.lastFrame);
   }
 
   /** `ok` null: the group is gone, and its core gets no result. */
@@ -377,9 +352,12 @@ export class SnapshotTransfers {
 
 /** Whether an offer is of the snapshot that is on its way here. */
 function goesOn(incoming: Incoming, from: ReplicaId, { meta: { last }, size }: Offer): boolean {
-  const known = incoming.task.writer.meta.last;
-  return incoming.from === from && incoming.size === size && known.index === last.index &&
-    known.term === last.term;
+  return incoming.from === from && incoming.size === size &&
+    sameId(incoming.task.writer.meta.last, last);
+}
+
+function isDeposed({ replica, term }: Outgoing): boolean {
+  return !replica.isLeader || replica.raft.term !== term;
 }
 
 function keyOf(group: string, to: ReplicaId): string {

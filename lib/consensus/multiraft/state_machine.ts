@@ -76,22 +76,14 @@ export interface StateMachine {
 export function withApply(machine: StateMachine, apply: StateMachine["apply"]): StateMachine {
   return {
     apply,
-    query: (question) => machine.query(question),
-    snapshot: (level) => machine.snapshot(level),
-    restore: (snapshot) => machine.restore(snapshot),
-    ...(machine.passOver === undefined ? {} : {
-      passOver: (context: ApplyContext) => machine.passOver!(context),
-      isExact: () => machine.isExact!(),
-    }),
-    ...(machine.freeze === undefined ? {} : { freeze: (level?: number) => machine.freeze!(level) }),
-    ...(machine.restoreParts === undefined
-      ? {}
-      : { restoreParts: (parts: Iterable<Uint8Array>) => machine.restoreParts!(parts) }),
-    ...(machine.checksum === undefined
-      ? {}
-      : { checksum: (level?: number) => machine.checksum!(level) }),
-    ...(machine.olderAnswer === undefined
-      ? {}
-      : { olderAnswer: (packed: Uint8Array) => machine.olderAnswer!(packed) }),
-  };
+    query: machine.query.bind(machine),
+    snapshot: machine.snapshot.bind(machine),
+    restore: machine.restore.bind(machine),
+    passOver: machine.passOver?.bind(machine),
+    isExact: machine.isExact?.bind(machine),
+    freeze: machine.freeze?.bind(machine),
+    restoreParts: machine.restoreParts?.bind(machine),
+    checksum: machine.checksum?.bind(machine),
+    olderAnswer: machine.olderAnswer?.bind(machine),
+  } as StateMachine;
 }

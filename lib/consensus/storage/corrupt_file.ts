@@ -37,6 +37,10 @@ export function corrupt(
   return new CorruptFileError(file, offset, state, cause);
 }
 
+export function isCorrupt(thrown: unknown): thrown is TrilogError {
+  return thrown instanceof TrilogError && thrown.code === "corrupt";
+}
+
 /** Something that is not what was written. */
 export interface Fault {
   /** Path relative to the data directory. */

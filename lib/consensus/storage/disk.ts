@@ -75,16 +75,22 @@ export function isDiskFull(thrown: unknown): thrown is TrilogError {
   return thrown instanceof TrilogError && thrown.code === "disk_full";
 }
 
-/** Whether a change found room on the disk, or a sync a descriptor. */
-export function fits(change: () => void): boolean {
+/** What `change` returns; where it found no room or no descriptor, what `otherwise` does. */
+export function unlessFull<T, U>(change: () => T, otherwise: (error: TrilogError) => U): T | U {
   try {
-    change();
-    return true;
+    return change();
   } catch (thrown) {
     if (!isDiskFull(thrown)) throw thrown;
-    return false;
+    return otherwise(thrown);
   }
 }
+
+/** Whether a change found room on the disk, or a sync a descriptor. */
+export function fits(change: () => unknown): boolean {
+  return unlessFull(change, refused) !== REFUSED;
+}
+const REFUSED = Symbol("no room");
+const refused = () => REFUSED;
 
 /**
  * The process may open no more files. It passes as a full disk does: nothing of the call is kept,

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { verdictOn } from "../../../lib/consensus/multiraft/state_verdict.ts";
+import { verdictOn } from "../../../lib/consensus/multiraft/divergence.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { type Node, TestCluster } from "./cluster.ts";
 

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { limits } from "../../../lib/base/limits.ts";
 import { NoDescriptorError } from "../../../lib/consensus/storage/disk.ts";
 import type { Compaction } from "../../../lib/consensus/multiraft/checkpoints.ts";
 import { type Node, TestCluster } from "./cluster.ts";
@@ -346,6 +347,26 @@ Deno.test("a process that may open no more files reads closed segments later, an
   assert(refused > 1, "it tries again");
   disk.open = open;
   await cluster.until("the rot is found and repaired", () => isWhole(cluster, node));
+});
+
+Deno.test("reads that found no descriptor are repeated by one timer, however many turns pass", async () => {
+  const { cluster, third, leader } = await lagging();
+  const replica = cluster.replica(leader);
+  const read = replica.store.read.bind(replica.store);
+  let refused = 0;
+  replica.store.read = (from, maxBytes) => {
+    if (maxBytes !== limits.appendBytes) return read(from, maxBytes);
+    refused += 1;
+    throw new NoDescriptorError("open", "a.segment", null);
+  };
+  cluster.restart(third);
+  await cluster.until("a read is refused", () => refused > 0);
+  for (let turn = 0; turn < 100; turn += 1) replica.process();
+  assertEquals(refused, 1);
+  await cluster.run(500);
+  assertEquals(refused, 3);
+  replica.store.read = read;
+  await cluster.level();
 });
 
 /** A leader that was cut off with entries that no other node has, some of which have rotted since. */
