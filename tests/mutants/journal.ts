@@ -75,7 +75,7 @@ export const journalMutants: readonly Mutant[] = [
   {
     name: "journal-rot-unnoticed",
     file: "lib/consensus/storage/journal_replay.ts",
-    find: "lost: (row) => segments.of(row)?.miss(row),",
+    find: "lost: (row) => segmentOf(row)?.miss(row),",
     put: "lost: () => {},",
     breaks: "A segment that lacks bytes of a damaged batch passes for whole.",
     killers: [DISK],
@@ -91,10 +91,9 @@ export const journalMutants: readonly Mutant[] = [
   {
     name: "journal-resurrects-a-deleted-group",
     file: "lib/consensus/storage/journal_replay.ts",
-    find:
-      "newest = place === undefined ? null : new ReplayedSegment(this.disk, path, place, identity);",
+    find: "const place = listSegments(disk, directory).at(-1);",
     put:
-      "newest = new ReplayedSegment(this.disk, path, place ?? { number: segment, first: 1 }, identity);\n      if (place === undefined) this.disk.makeDirectory(path);\n      if (place === undefined) this.disk.open(`${path}/${segmentName(segment, 1)}`, 'create');",
+      "const found = listSegments(disk, directory).at(-1);\n      const place = found ?? { number: segment, first: 1 };\n      if (found === undefined) disk.makeDirectory(directory);\n      if (found === undefined) disk.open(segmentPath(directory, place), 'create');",
     breaks: "The directory of a removed group returns.",
     killers: [DISK],
   },

@@ -79,7 +79,8 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "missing-newest-segment-accepted",
     file: "lib/consensus/storage/recovery_plan.ts",
-    find: "this.check(() => checkNewest(this.directory, header.number, this.mark, this.names));",
+    find:
+      "this.check(() => checkNewest(this.home.directory, header.number, this.mark, this.names));",
     put: "",
     breaks: "A newest segment that is deleted or empty is not missed.",
     killers: [ROT],
@@ -111,8 +112,8 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "segment-name-not-synced",
     file: "lib/consensus/storage/segment.ts",
-    find: "  disk.syncDirectory(directory);\n",
-    put: "",
+    find: "() => disk.syncDirectory(directory)",
+    put: "() => {}",
     breaks: "A power loss takes back the name of a segment that entries were acknowledged in.",
     killers: [CRASH],
   },
@@ -120,8 +121,8 @@ export const storageMutants: readonly Mutant[] = [
     name: "roll-without-a-durable-name",
     file: "lib/consensus/storage/segment.ts",
     find:
-      '    throw new TrilogError("disk_failed", `Cannot begin ${path}: ${message}`, { cause: thrown });',
-    put: "    throw thrown;",
+      '    throw new TrilogError("disk_failed", `Cannot begin ${path}: ${cause.message}`, { cause });',
+    put: "    throw cause;",
     breaks: "Votes and entries are lost after a new segment's name could not be synced.",
     killers: ["tests/consensus/storage/pooled_disk_test.ts", CRASHPOINTS],
   },
@@ -145,7 +146,7 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "snapshot-name-not-synced",
     file: "lib/consensus/storage/snapshot_files.ts",
-    find: "      this.disk.syncDirectory(this.directory);\n",
+    find: "      disk.syncDirectory(directory);\n",
     put: "",
     breaks: "The log is trimmed to a snapshot whose name a power loss takes back.",
     killers: [CRASH],

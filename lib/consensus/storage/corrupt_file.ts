@@ -29,12 +29,19 @@ export class CorruptFileError extends TrilogError {
 }
 
 export function corrupt(
-  file: string,
-  offset: number,
-  state: string,
-  cause?: unknown,
+  ...fault: ConstructorParameters<typeof CorruptFileError>
 ): CorruptFileError {
-  return new CorruptFileError(file, offset, state, cause);
+  return new CorruptFileError(...fault);
+}
+
+/** What `read` returns; null where a file does not hold what was written. */
+export function unlessCorrupt<T>(read: () => T): T | null {
+  try {
+    return read();
+  } catch (thrown) {
+    if (!(thrown instanceof CorruptFileError)) throw thrown;
+    return null;
+  }
 }
 
 export function isCorrupt(thrown: unknown): thrown is TrilogError {

@@ -12,6 +12,10 @@ import { type Disk, type DiskFile, type DiskLock, NoDescriptorError } from "./di
 /** What is stored may be read by its owner only. */
 const OWN_DIRECTORY = { recursive: true, mode: 0o700 } as const;
 const OWN_FILE = 0o600;
+const NO_SPACE = ["ENOSPC", "EDQUOT"];
+const NO_DESCRIPTOR = ["EMFILE", "ENFILE"];
+/** What file systems answer that have no sync of a directory. */
+const UNSUPPORTED = ["EINVAL", "EBADF"];
 
 /** A disk whose paths are relative to the directory `root`, which is made if it is missing. */
 export class DenoDisk implements Disk {
@@ -74,45 +78,37 @@ export class DenoDisk implements Disk {
 
   syncDirectory(path: string): void {
     attempt("sync directory", path, () => {
-      const directory = Deno.openSync(this.at(path));
+      using directory = Deno.openSync(this.at(path));
       try {
         directory.syncSync();
       } catch (thrown) {
         this.tolerate(thrown);
-      } finally {
-        directory.close();
       }
     }, "sync");
   }
 
   async syncDirectories(paths: readonly string[]): Promise<void> {
     await Promise.all(paths.map(async (path) => {
-      const directory = attempt("open directory", path, () => Deno.openSync(this.at(path)));
+      using directory = attempt("open directory", path, () => Deno.openSync(this.at(path)));
       try {
         await directory.sync().catch((thrown) => this.tolerate(thrown));
       } catch (thrown) {
         throw failed("sync directory", path, thrown);
-      } finally {
-        directory.close();
       }
     }));
   }
 
   /** Some file systems cannot sync directories. */
   private tolerate(thrown: unknown): void {
-    if (!isUnsupported(thrown)) throw thrown;
+    if (!hasCode(thrown, UNSUPPORTED)) throw thrown;
     if (!this.isWarned) this.warn(messageOf(thrown));
     this.isWarned = true;
   }
 
   open(path: string, mode: "read" | "write" | "create"): DiskFile {
     return attempt("open", path, () => {
-      const file = Deno.openSync(this.at(path), {
-        read: true,
-        write: mode !== "read",
-        createNew: mode === "create",
-        mode: OWN_FILE,
-      });
+      const access = { read: true, write: mode !== "read", createNew: mode === "create" };
+      const file = Deno.openSync(this.at(path), { ...access, mode: OWN_FILE });
       return new DenoDiskFile(file, path, mode === "create");
     });
   }
@@ -124,20 +120,14 @@ export class DenoDisk implements Disk {
   lock(path: string): DiskLock {
     return attempt("lock", path, () => {
       Deno.mkdirSync(dirname(this.at(path)), OWN_DIRECTORY);
-      const file = Deno.openSync(this.at(path), {
-        read: true,
-        write: true,
-        create: true,
-        mode: OWN_FILE,
-      });
+      const access = { read: true, write: true, create: true };
+      const file = Deno.openSync(this.at(path), { ...access, mode: OWN_FILE });
       if (!file.tryLockSync(true)) {
         const pid = notedHolder(file);
         file.close();
-        throw new TrilogError(
-          "data_directory_locked",
-          `Cannot use data directory ${this.root}: ` +
-            `${pid === null ? "another process" : `process ${pid}`} has locked it`,
-        );
+        const holder = pid === null ? "another process" : `process ${pid}`;
+        const message = `Cannot use data directory ${this.root}: ${holder} has locked it`;
+        throw new TrilogError("data_directory_locked", message);
       }
       noteHolder(file);
       // Closing releases the lock. The file stays: removing it would let a third process lock a
@@ -239,7 +229,7 @@ class DenoDiskFile implements DiskFile {
         this.length = Math.max(this.length, this.cursor);
       } catch (thrown) {
         this.cursor = -1;
-        if (isDiskFull(thrown)) this.cutBack();
+        if (hasCode(thrown, NO_SPACE)) this.cutBack();
         throw thrown;
       }
     });
@@ -249,11 +239,7 @@ class DenoDiskFile implements DiskFile {
     try {
       this.file.truncateSync(this.length);
     } catch (thrown) {
-      throw new TrilogError(
-        "disk_failed",
-        `Cannot cut back ${this.path}: ${messageOf(thrown)} after the disk was full`,
-        { cause: thrown },
-      );
+      throw failed("cut back", this.path, thrown, " after the disk was full");
     }
   }
 
@@ -310,18 +296,20 @@ function attempt<T>(act: string, path: string, operate: () => T, kind?: "sync"):
     return operate();
   } catch (thrown) {
     if (thrown instanceof TrilogError) throw thrown;
-    if (isOutOfDescriptors(thrown)) throw new NoDescriptorError(act, path, thrown);
-    if (kind !== "sync" && isDiskFull(thrown)) {
+    // A file is busy where a sync in the background holds it: Deno gives the sync a descriptor of
+    // its own as long as there are any.
+    const isBusy = thrown instanceof Deno.errors.Busy;
+    if (isBusy || hasCode(thrown, NO_DESCRIPTOR)) throw new NoDescriptorError(act, path, thrown);
+    if (kind !== "sync" && hasCode(thrown, NO_SPACE)) {
       throw new TrilogError("disk_full", `Cannot ${act} ${path}: no space left`, { cause: thrown });
     }
     throw failed(act, path, thrown);
   }
 }
 
-function failed(act: string, path: string, thrown: unknown): TrilogError {
-  return new TrilogError("disk_failed", `Cannot ${act} ${path}: ${messageOf(thrown)}`, {
-    cause: thrown,
-  });
+function failed(act: string, path: string, cause: unknown, when = ""): TrilogError {
+  const message = `Cannot ${act} ${path}: ${messageOf(cause)}${when}`;
+  return new TrilogError("disk_failed", message, { cause });
 }
 
 /** What the operating system says, without its number and the path that the message names. */
@@ -330,22 +318,6 @@ function messageOf(thrown: unknown): string {
   return text.replace(/ \(os error \d+\).*$/s, "");
 }
 
-/**
- * A file is busy where a sync in the background holds it: Deno gives the sync a descriptor of its
- * own as long as there are any.
- */
-function isOutOfDescriptors(thrown: unknown): boolean {
-  const code = (thrown as { code?: unknown } | null)?.code;
-  return code === "EMFILE" || code === "ENFILE" || thrown instanceof Deno.errors.Busy;
-}
-
-/** What file systems answer that have no sync of a directory. */
-function isUnsupported(thrown: unknown): boolean {
-  const code = (thrown as { code?: unknown } | null)?.code;
-  return code === "EINVAL" || code === "EBADF";
-}
-
-function isDiskFull(thrown: unknown): boolean {
-  const code = (thrown as { code?: unknown } | null)?.code;
-  return code === "ENOSPC" || code === "EDQUOT";
+function hasCode(thrown: unknown, codes: readonly unknown[]): boolean {
+  return codes.includes((thrown as { code?: unknown } | null)?.code);
 }

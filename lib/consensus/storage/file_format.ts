@@ -17,7 +17,7 @@ import { crc32 } from "node:zlib";
 import { textOf, utf8, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
-import { type Disk, type DiskFile, withFile } from "./disk.ts";
+import { type Disk, type DiskFile, type ReadableFile, withFile } from "./disk.ts";
 import { joinPath, TEMPORARY_SUFFIX } from "./layout.ts";
 import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
 
@@ -87,6 +87,12 @@ export function checkPreamble(bytes: Uint8Array, magic: Magic | null, name: stri
     );
   }
   return version;
+}
+
+/** The same of an open file. */
+export function checkStart(file: ReadableFile, magic: Magic | null, name: string): void {
+  const start = new Uint8Array(PREAMBLE_BYTES);
+  checkPreamble(start.subarray(0, readOrCorrupt(file, name, 0, start)), magic, name);
 }
 
 /** The bytes of a small checksummed file. */

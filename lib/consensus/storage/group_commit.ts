@@ -31,11 +31,6 @@ export class GroupCommit {
     return this.queued;
   }
 
-  /** Whether this log has failed or is closed. */
-  get ended(): boolean {
-    return this.failure !== null;
-  }
-
   /** Throws the failure that ended this log, if there was one. */
   check(): void {
     if (this.failure !== null) throw this.failure;
@@ -60,7 +55,7 @@ export class GroupCommit {
 
   private start(): Promise<void> {
     if (this.failure !== null) return Promise.reject(this.failure);
-    const run = this.flush().then(
+    return this.running = this.flush().then(
       () => {
         this.running = null;
       },
@@ -69,7 +64,5 @@ export class GroupCommit {
         throw this.poison(thrown);
       },
     );
-    this.running = run;
-    return run;
   }
 }

@@ -31,11 +31,11 @@ export function listGroups(disk: Disk): GroupDirectory[] {
 
 /** Any segment names its group; the newest first, since an older one may be a leftover. */
 function identityOf(disk: Disk, directory: string): GroupIdentity | null {
-  const places = listSegments(disk, directory).reverse();
   let fault: unknown = null;
-  for (const place of places) {
+  for (const place of listSegments(disk, directory).reverse()) {
     try {
-      const { cluster, group, replica } = readHead(disk, directory, place, null).header;
+      const { cluster, group, replica } =
+        readHead({ disk, directory, identity: null }, place).header;
       return { cluster, group, replica: replica ?? undefined };
     } catch (thrown) {
       fault ??= thrown;

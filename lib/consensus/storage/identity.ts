@@ -37,11 +37,21 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { grown, list, name, nullable, record, text, token, whole } from "../../base/codec.ts";
+import {
+  type Decoded,
+  grown,
+  list,
+  name,
+  nullable,
+  record,
+  text,
+  token,
+  whole,
+} from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL, type Levelled, levelOf } from "../../base/levels.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
-import type { Membership, ReplicaId } from "../raft/types.ts";
+import type { ReplicaId } from "../raft/types.ts";
 import { type Disk, type DiskLock, fits, isDiskFull } from "./disk.ts";
 import {
   encodeChecked,
@@ -70,53 +80,36 @@ import {
   nextSetAsideDirectory,
   STARTS_FILE,
 } from "./layout.ts";
-import { corrupt, CorruptFileError } from "./corrupt_file.ts";
+import { corrupt, unlessCorrupt } from "./corrupt_file.ts";
 import { membership } from "./segment.ts";
-import { readStartCount, reserveStartCount, writeStartCount } from "./start_count.ts";
+import { lastStart, reserveStartCount, writeStartCount } from "./start_count.ts";
 
 /** The first membership of a cluster, stored by a node before any node acts on it. */
-export interface StoredFounding {
-  readonly cluster: string;
-  readonly membership: Membership;
-}
+const founding = record({ cluster: token, membership });
+export type StoredFounding = Decoded<typeof founding>;
 
 /** Identities whose starts are remembered; the one heard of first is forgotten first. */
 const MOST_PEER_STARTS = 4_096;
 
-interface PeerStart {
-  readonly peer: ReplicaId;
-  readonly counter: number;
-}
-
-/** Content of the identity file; its format version says the highest level that is stored beside it. */
-export interface Identity extends Levelled {
-  readonly replicaId: ReplicaId;
-  readonly name: string;
-  /** Cluster that this replica is a member of; null: blank. */
-  readonly cluster: string | null;
-  /** Starts of this identity, the present one included. */
-  readonly startCounter: number;
-  readonly founding: StoredFounding | null;
-  readonly peerStarts: readonly PeerStart[];
-  /** Replica ids that were replaced by others and must never be contacted again. */
-  readonly superseded: readonly ReplicaId[];
-  /** Groups whose replicas may have taken part; null: not known yet (format version 1). */
-  readonly groups: readonly StoredGroup[] | null;
-  /** What the node is, such as `broker`; null: not known yet (stored before roles were). */
-  readonly role: string | null;
-}
-
-const fullIdentity = record<Omit<Identity, "level">>({
+const fullIdentity = record({
   replicaId: token,
   name,
+  /** Cluster that this replica is a member of; null: blank. */
   cluster: nullable(token),
+  /** Starts of this identity, the present one included. */
   startCounter: whole,
-  founding: nullable(record<StoredFounding>({ cluster: token, membership })),
-  peerStarts: list(record<PeerStart>({ peer: token, counter: whole })),
+  founding: nullable(founding),
+  peerStarts: list(record({ peer: token, counter: whole })),
+  /** Replica ids that were replaced by others and must never be contacted again. */
   superseded: list(token),
+  /** Groups whose replicas may have taken part; null: not known yet (format version 1). */
   groups: nullable(list(record<StoredGroup>({ number: whole, group: text }))),
+  /** What the node is, such as `broker`; null: not known yet (stored before roles were). */
   role: nullable(name),
 });
+/** Content of the identity file; its format version says the highest level that is stored beside it. */
+export type Identity = Decoded<typeof fullIdentity> & Levelled;
+
 const identityCodec = grown(grown(fullIdentity, { fields: 8, added: [null] }), {
   fields: 7,
   added: [null],
@@ -191,10 +184,7 @@ export async function replayAhead(disk: Disk, options: DataDirectoryOptions): Pr
 function isKnown(disk: Disk): boolean {
   try {
     const identity = readIdentity(disk);
-    if (identity === null) return false;
-    const { replicaId, startCounter } = identity;
-    const last = Math.max(startCounter, readStartCount(disk, replicaId));
-    return wasOpenedHere(disk, { replicaId, startCounter: last });
+    return identity !== null && wasOpenedHere(disk, lastStart(disk, identity));
   } catch {
     return false;
   }
@@ -207,31 +197,28 @@ function lastIdentity(disk: Disk, options: DataDirectoryOptions): Identity {
   }
   finishSetAside(disk);
   const found = readIdentity(disk);
-  if (found !== null && found.name !== options.name) {
-    throw new TrilogError(
-      "invalid_argument",
-      `Cannot start node ${options.name}: its data directory belongs to node ${found.name}`,
-    );
-  }
-  refuseLevel(options, found);
+  if (found !== null) refuseOthers(found, options);
   const role = options.role ?? found?.role ?? null;
-  if (found !== null && found.role !== null && found.role !== role) {
-    const state = `its data directory belongs to a node of role ${found.role}`;
-    throw new TrilogError("invalid_argument", `Cannot start ${found.name} as ${role}: ${state}`);
-  }
   const identity = { ...found ?? newIdentity(options), role };
-  return { ...identity, startCounter: lastStart(disk, identity) };
+  const last = unlessCorrupt(() => lastStart(disk, identity));
+  // A damaged `starts` is ignored, and this start replaces it.
+  if (last === null) disk.remove(STARTS_FILE);
+  return { ...identity, ...last };
 }
 
-function refuseLevel(
-  { name, maxLevel = HIGHEST_LEVEL }: DataDirectoryOptions,
-  found: Levelled | null,
-) {
-  const level = levelOf(found ?? {});
-  if (level <= maxLevel) return;
-  const state = `its data directory has level ${level} already: leave that limit out`;
-  const message = `Cannot start node ${name} up to level ${maxLevel}: ${state}`;
-  throw new TrilogError("invalid_argument", message);
+/** Throws where the directory is another node's, or of a higher level or another role. */
+function refuseOthers(found: Identity, options: DataDirectoryOptions): void {
+  const { name, role = found.role, maxLevel = HIGHEST_LEVEL } = options;
+  const refusal = (what: string, state: string) =>
+    new TrilogError("invalid_argument", `Cannot start ${what}: its data directory ${state}`);
+  if (found.name !== name) throw refusal(`node ${name}`, `belongs to node ${found.name}`);
+  if (levelOf(found) > maxLevel) {
+    const state = `has level ${levelOf(found)} already: leave that limit out`;
+    throw refusal(`node ${name} up to level ${maxLevel}`, state);
+  }
+  if (found.role !== null && found.role !== role) {
+    throw refusal(`${name} as ${role}`, `belongs to a node of role ${found.role}`);
+  }
 }
 
 /** In a directory `set-aside-<number>` while things are moved there. */
@@ -273,17 +260,6 @@ function finishSetAside(disk: Disk): void {
   if (disk.exists(IDENTITY_FILE)) return;
   const aside = lastSetAsideDirectory(disk);
   if (aside !== undefined && disk.exists(joinPath(aside, UNFINISHED_FILE))) moveAside(disk, aside);
-}
-
-/** Number of the last start: a damaged `starts` is ignored, and the next start replaces it. */
-function lastStart(disk: Disk, { replicaId, startCounter }: Identity): number {
-  try {
-    return Math.max(startCounter, readStartCount(disk, replicaId));
-  } catch (thrown) {
-    if (!(thrown instanceof CorruptFileError)) throw thrown;
-    disk.remove(STARTS_FILE);
-    return startCounter;
-  }
 }
 
 function newIdentity(options: DataDirectoryOptions): Identity {
@@ -439,16 +415,15 @@ export class DataDirectory {
 
   /** This start must be counted durably; on a full disk in bytes that are there already. */
   private storeStart(): void {
-    const { replicaId, startCounter } = this.identity;
     try {
       this.store(this.identity);
-      reserveStartCount(this.disk, replicaId, startCounter);
+      reserveStartCount(this.disk, this.identity);
     } catch (thrown) {
       if (!isDiskFull(thrown) || !this.disk.exists(STARTS_FILE)) throw thrown;
       // It was replayed. If the count below is lost, the next start would replay it once more.
       this.disk.remove(JOURNAL_DIRECTORY);
       this.disk.syncDirectory("");
-      writeStartCount(this.disk, replicaId, startCounter);
+      writeStartCount(this.disk, this.identity);
       this.unstored = true;
     }
   }
@@ -468,15 +443,13 @@ export class DataDirectory {
       const bytes = encodeChecked(Magic.identity, 0, payload, version);
       replaceFile(this.disk, "", IDENTITY_FILE, bytes);
     } catch (thrown) {
-      if (thrown instanceof TrilogError && thrown.code === "disk_failed") this.fail(thrown);
+      if (thrown instanceof TrilogError && thrown.code === "disk_failed") {
+        this.failure = thrown;
+        this.onFailed(thrown);
+      }
       throw thrown;
     }
     this.identity = identity;
     this.unstored = false;
-  }
-
-  private fail(error: TrilogError): void {
-    this.failure = error;
-    this.onFailed(error);
   }
 }

@@ -9,10 +9,10 @@
 import type { Entry, HardState, Index, LogId, Membership, SnapshotMeta } from "../raft/types.ts";
 import { type Fault, faultOf, isSameFault, noting } from "./corrupt_file.ts";
 import type { Disk } from "./disk.ts";
-import { type GroupDirectory, listGroups, type LostGroup, takeCensus } from "./groups.ts";
+import { type GroupDirectory, listGroups, takeCensus } from "./groups.ts";
 import { type Identity, readIdentity } from "./identity.ts";
 import { readOpened } from "./known_versions.ts";
-import { IDENTITY_FILE, OPENED_FILE, STARTS_FILE } from "./layout.ts";
+import { IDENTITY_FILE, OPENED_FILE, type SegmentPlace, STARTS_FILE } from "./layout.ts";
 import type { StoredRecord } from "./record.ts";
 import {
   type Depth,
@@ -21,7 +21,7 @@ import {
   type SegmentInspection,
   type SnapshotInspection,
 } from "./recovery_plan.ts";
-import { openSegment, recordsIn, type SegmentPlace } from "./segment.ts";
+import { openSegment, recordsIn } from "./segment.ts";
 import { SegmentFiles } from "./segment_reader.ts";
 import { readStartCount } from "./start_count.ts";
 import type { GroupIdentity } from "./store.ts";
@@ -131,9 +131,9 @@ function lookAt(
   const { directory, identity, fault } = group;
   const faults = fault === null ? [] : [faultOf(fault, directory)];
   for (const check of checks) noting(faults, directory, () => check(disk, group));
-  const planner = identity && new RecoveryPlanner(disk, directory, identity, depth, faults);
+  const planner = identity && new RecoveryPlanner({ disk, directory, identity }, depth, faults);
   const plan = planner?.plan() ?? null;
-  const log = plan && logOf(plan, new SegmentFiles(disk, directory, identity!));
+  const log = plan && logOf(plan, new SegmentFiles({ disk, directory, identity: identity! }));
   const { segments = [], snapshots = [], unsyncedBytes = 0 } = planner ?? {};
   return { directory, identity, segments, snapshots, log, unsyncedBytes, faults };
 }
@@ -158,27 +158,21 @@ function logOf({ index, segments, hardState }: RecoveryPlan, files: SegmentFiles
  */
 function censusFaults(disk: Disk, identity: Identity): Fault[] {
   const { lost, unnamed } = takeCensus(disk, identity);
-  const absent = lost.filter(({ unreadable }) => !unreadable);
+  const faults: Fault[] = [];
+  const add = (file: string, problem: string) =>
+    faults.push({ file, offset: null, problem, harmless: false });
   // Damage inside a directory is named with its file by the inspection of the group.
-  const faults = absent.length === 0 ? [] : stillLost(disk, absent);
+  const absent = lost.filter(({ unreadable }) => !unreadable);
+  // A process that uses the directory may have removed a group since the identity was read.
+  const named = absent.length === 0 ? [] : readIdentity(disk)?.groups ?? [];
+  for (const { number, directory, fault } of absent) {
+    if (named.some((group) => group.number === number)) add(directory, fault.message);
+  }
   for (const { directory, identity: owner } of unnamed) {
     if (owner?.replica === undefined || owner.replica === identity.replicaId) continue;
-    const problem = `${directory} belongs to replica ${owner.replica}, not to this one`;
-    faults.push({ file: directory, offset: null, problem, harmless: false });
+    add(directory, `${directory} belongs to replica ${owner.replica}, not to this one`);
   }
   return faults;
-}
-
-/** A process that uses the directory may have removed a group since the identity was read. */
-function stillLost(disk: Disk, absent: readonly LostGroup[]): Fault[] {
-  const named = new Set(readIdentity(disk)?.groups?.map(({ number }) => number));
-  return absent.filter(({ number }) => named.has(number))
-    .map(({ directory, fault }) => ({
-      file: directory,
-      offset: null,
-      problem: fault.message,
-      harmless: false,
-    }));
 }
 
 /** The valid records of one segment in file order, for people to read. */
@@ -187,10 +181,6 @@ export function* recordsOf(
   directory: string,
   place: SegmentPlace,
 ): Generator<StoredRecord> {
-  const segment = openSegment(disk, directory, place, null);
-  try {
-    yield* recordsIn(segment, segment.file.size(), () => {});
-  } finally {
-    segment.file.close();
-  }
+  using segment = openSegment({ disk, directory, identity: null }, place);
+  yield* recordsIn(segment, segment.file.size(), () => {});
 }

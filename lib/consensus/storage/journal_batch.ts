@@ -26,18 +26,13 @@
 import { crc32 } from "node:zlib";
 import { utf8, viewOf } from "../../base/bytes.ts";
 import { getUint64, setUint64 } from "./record.ts";
+import type { Start } from "./start_count.ts";
 
 /** Files of the journal, numbered from 1. */
 export const JOURNAL_FILES = 2;
 export const PAGE_BYTES = 4096;
 const HEAD_BYTES = 40;
 const ROW_BYTES = 16;
-
-/** The start of a data directory that a batch belongs to. */
-export interface JournalOwner {
-  readonly replicaId: string;
-  readonly startCounter: number;
-}
 
 /** Bytes of one segment that a batch holds. */
 export interface Row {
@@ -65,7 +60,7 @@ export interface Batch {
 }
 
 /** Seed of the checksums of one file of the journal. */
-export function journalSeed({ replicaId, startCounter }: JournalOwner, file: number): number {
+export function journalSeed({ replicaId, startCounter }: Start, file: number): number {
   return crc32(utf8(`${replicaId}\0journal\0${startCounter}\0${file}`));
 }
 
@@ -101,7 +96,10 @@ export class BatchWriter {
     parts: readonly Part[],
   ): Uint8Array {
     const size = this.sizeOf(parts);
-    if (size > this.bytes.length) this.grow(size);
+    if (size > this.bytes.length) {
+      this.bytes = new Uint8Array(2 ** Math.ceil(Math.log2(size)));
+      this.view = viewOf(this.bytes);
+    }
     const rowsEnd = this.addRows(parts);
     this.bytes.set(this.previous, rowsEnd);
     let end = rowsEnd + this.previous.length;
@@ -110,7 +108,12 @@ export class BatchWriter {
       end += bytes.length;
     }
     this.bytes.fill(0, end, size);
-    this.addHead({ number, oldest, length: end, rows: parts.length });
+    setUint64(this.view, 8, number);
+    setUint64(this.view, 16, oldest);
+    this.view.setUint32(24, end, true);
+    this.view.setUint32(28, parts.length, true);
+    this.view.setUint32(32, this.previous.length / ROW_BYTES, true);
+    this.view.setUint32(36, 0, true);
     const seed = (place.seed ^ place.position) >>> 0;
     this.view.setUint32(4, crc32(this.bytes.subarray(HEAD_BYTES, end), seed), true);
     this.view.setUint32(0, crc32(this.bytes.subarray(4, HEAD_BYTES), seed), true);
@@ -133,24 +136,6 @@ export class BatchWriter {
       at += ROW_BYTES;
     }
     return at;
-  }
-
-  private addHead(
-    head: Pick<Batch, "number" | "oldest"> & { readonly length: number; readonly rows: number },
-  ): void {
-    setUint64(this.view, 8, head.number);
-    setUint64(this.view, 16, head.oldest);
-    this.view.setUint32(24, head.length, true);
-    this.view.setUint32(28, head.rows, true);
-    this.view.setUint32(32, this.previous.length / ROW_BYTES, true);
-    this.view.setUint32(36, 0, true);
-  }
-
-  private grow(needed: number): void {
-    let size = this.bytes.length;
-    while (size < needed) size *= 2;
-    this.bytes = new Uint8Array(size);
-    this.view = viewOf(this.bytes);
   }
 }
 

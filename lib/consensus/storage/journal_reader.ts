@@ -8,12 +8,11 @@
  */
 
 import type { Disk, DiskFile } from "./disk.ts";
-import { checkPreamble, Magic, PREAMBLE_BYTES } from "./file_format.ts";
+import { checkStart, Magic } from "./file_format.ts";
 import {
   type Batch,
   batchLength,
   JOURNAL_FILES,
-  type JournalOwner,
   journalSeed,
   PAGE_BYTES,
   type Part,
@@ -21,7 +20,8 @@ import {
   type Row,
 } from "./journal_batch.ts";
 import { journalFile } from "./layout.ts";
-import { corrupt, CorruptFileError, readOrCorrupt } from "./corrupt_file.ts";
+import { corrupt, readOrCorrupt, unlessCorrupt } from "./corrupt_file.ts";
+import type { Start } from "./start_count.ts";
 
 const WINDOW_BYTES = 1024 * 1024;
 const LONGEST_BATCH_BYTES = 1024 * 1024 * 1024;
@@ -52,7 +52,7 @@ export type JournalVisit = {
  * its batches. Throws `unsupported_version`, or `corrupt` where batches have rotted and nothing says
  * any more what was in them.
  */
-export function readJournal(disk: Disk, owner: JournalOwner, visit: JournalVisit): number {
+export function readJournal(disk: Disk, owner: Start, visit: JournalVisit): number {
   const files = openFiles(disk, owner);
   try {
     const found = new Map<number, Found>();
@@ -74,27 +74,17 @@ export function readJournal(disk: Disk, owner: JournalOwner, visit: JournalVisit
   }
 }
 
-function openFiles(disk: Disk, owner: JournalOwner): OpenFile[] {
+function openFiles(disk: Disk, owner: Start): OpenFile[] {
   const files: OpenFile[] = [];
   for (let number = 1; number <= JOURNAL_FILES; number += 1) {
     const path = journalFile(number);
     if (!disk.exists(path)) continue;
     const file = disk.open(path, "read");
     files.push({ path, file, seed: journalSeed(owner, number), size: file.size() });
-    checkVersion(file, path);
+    // Batches have checksums of their own: damage to the preamble alone costs nothing.
+    unlessCorrupt(() => checkStart(file, Magic.journal, path));
   }
   return files;
-}
-
-/** Batches have checksums of their own: damage to the preamble alone costs nothing. */
-function checkVersion(file: DiskFile, path: string): void {
-  try {
-    const start = new Uint8Array(PREAMBLE_BYTES);
-    const count = readOrCorrupt(file, path, 0, start);
-    checkPreamble(start.subarray(0, count), Magic.journal, path);
-  } catch (thrown) {
-    if (!(thrown instanceof CorruptFileError)) throw thrown;
-  }
 }
 
 /** Every batch that can be read, whatever lies between them. */
@@ -125,12 +115,8 @@ function* batchesOf(file: OpenFile): Generator<Found> {
 /** A part of the file, fewer bytes at its end; bytes that cannot be read are as good as damaged. */
 function read({ file, path, size }: OpenFile, position: number, length: number): Uint8Array {
   const bytes = new Uint8Array(Math.min(length, size - position, LONGEST_BATCH_BYTES));
-  try {
-    return bytes.subarray(0, readOrCorrupt(file, path, position, bytes));
-  } catch (thrown) {
-    if (!(thrown instanceof CorruptFileError)) throw thrown;
-    return bytes;
-  }
+  return unlessCorrupt(() => bytes.subarray(0, readOrCorrupt(file, path, position, bytes))) ??
+    bytes;
 }
 
 function load({ file, position }: Found): Batch {

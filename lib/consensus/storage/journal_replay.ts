@@ -21,16 +21,17 @@
 import { concatBytes } from "../../base/bytes.ts";
 import { DeferredSyncs } from "./deferred_syncs.ts";
 import type { Disk, DiskFile } from "./disk.ts";
-import type { JournalOwner, Part, Row } from "./journal_batch.ts";
+import type { Part, Row } from "./journal_batch.ts";
 import { readJournal } from "./journal_reader.ts";
 import type { StoredGroup } from "./groups.ts";
-import { groupDirectory, joinPath, segmentName } from "./layout.ts";
-import { CorruptFileError } from "./corrupt_file.ts";
+import { groupDirectory, segmentPath, type SegmentPlace } from "./layout.ts";
+import { unlessCorrupt } from "./corrupt_file.ts";
 import { Reserve } from "./reserve.ts";
-import { readHead, type SegmentPlace } from "./segment.ts";
+import { readHead } from "./segment.ts";
 import { listSegments } from "./segment_chain.ts";
-import type { GroupIdentity } from "./store.ts";
+import type { GroupIdentity, LogHome } from "./store.ts";
 import { readSyncMark, SyncMarkFile } from "./sync_mark.ts";
+import type { Start } from "./start_count.ts";
 
 /** Bytes that are collected before they are written. */
 const COLLECTED_BYTES = 16 * 1024 * 1024;
@@ -38,20 +39,21 @@ const COLLECTED_BYTES = 16 * 1024 * 1024;
 const SYNCED_TOGETHER = 128;
 
 /** Whose journal it is, and which groups the identity file names. */
-interface ReplayOwner extends JournalOwner {
-  readonly cluster?: string | null;
-  readonly groups?: readonly StoredGroup[] | null;
+interface ReplayOwner extends Start {
+  readonly cluster: string | null;
+  readonly groups: readonly StoredGroup[] | null;
 }
 
 /**
- * Replays the journal of the last start; the caller holds the directory's lock. Returns the number
- * of segments that it wrote to. Throws what {@link readJournal} throws, `disk_full`, or
- * `disk_failed`; it can be repeated until the next start is counted.
+ * Replays the journal of the last start; the caller holds the directory's lock. Throws what
+ * {@link readJournal} throws, `disk_full`, or `disk_failed`; it can be repeated until the next start
+ * is counted.
  */
-export function replayJournal(disk: Disk, owner: ReplayOwner): number {
-  const touched = writeBack(disk, owner);
-  for (const segment of touched) segment.finish();
-  return touched.length;
+export function replayJournal(disk: Disk, owner: ReplayOwner): void {
+  for (const segment of writeBack(disk, owner)) {
+    segment.sync();
+    segment.mark();
+  }
 }
 
 /** The same with many syncs at a time. */
@@ -68,50 +70,36 @@ export async function replayTogether(disk: Disk, owner: ReplayOwner): Promise<vo
 
 /** Writes what the journal has into the segments, which are to be synced then. */
 function writeBack(disk: Disk, owner: ReplayOwner): ReplayedSegment[] {
-  const segments = new NewestSegments(disk, owner);
+  const { cluster, groups } = owner;
+  const named = new Map(groups?.map(({ number, group }) => [number, group]));
+  const byDirectory = new Map<number, ReplayedSegment | null>();
+  /** The segment that a row belongs to; null where that needs nothing from the journal. */
+  const segmentOf = ({ directory: number, segment }: Row) => {
+    let newest = byDirectory.get(number);
+    if (newest === undefined) {
+      const [directory, group] = [groupDirectory(number), named.get(number)];
+      const place = listSegments(disk, directory).at(-1);
+      const identity = cluster === null || group === undefined ? null : { cluster, group };
+      newest = place === undefined
+        ? null
+        : new ReplayedSegment({ disk, directory, identity }, place);
+      byDirectory.set(number, newest);
+    }
+    return newest?.place.number === segment ? newest : null;
+  };
+  const touched = () => [...byDirectory.values()].flatMap((one) => one?.end ? [one] : []);
   let collected = 0;
   readJournal(disk, owner, {
     part: (part) => {
-      segments.of(part)?.add(part);
+      segmentOf(part)?.add(part);
       collected += part.length;
       if (collected < COLLECTED_BYTES) return;
-      for (const segment of segments.touched()) segment.write();
+      for (const segment of touched()) segment.write();
       collected = 0;
     },
-    lost: (row) => segments.of(row)?.miss(row),
+    lost: (row) => segmentOf(row)?.miss(row),
   });
-  return segments.touched();
-}
-
-class NewestSegments {
-  private readonly byDirectory = new Map<number, ReplayedSegment | null>();
-
-  private readonly identities: ReadonlyMap<number, GroupIdentity>;
-
-  constructor(private readonly disk: Disk, { cluster = null, groups }: ReplayOwner) {
-    const named = cluster === null ? [] : groups ?? [];
-    this.identities = new Map(
-      named.map(({ number, group }) => [number, { cluster: cluster!, group }]),
-    );
-  }
-
-  /** The segment that a row belongs to; null where that needs nothing from the journal. */
-  of({ directory, segment }: Row): ReplayedSegment | null {
-    let newest = this.byDirectory.get(directory);
-    if (newest === undefined) {
-      const path = groupDirectory(directory);
-      const place = listSegments(this.disk, path).at(-1);
-      const identity = this.identities.get(directory) ?? null;
-      newest = place === undefined ? null : new ReplayedSegment(this.disk, path, place, identity);
-      this.byDirectory.set(directory, newest);
-    }
-    return newest?.place.number === segment ? newest : null;
-  }
-
-  touched(): ReplayedSegment[] {
-    return [...this.byDirectory.values()].filter((segment) => segment !== null && segment.end > 0)
-      .map((segment) => segment!);
-  }
+  return touched();
 }
 
 class ReplayedSegment {
@@ -121,13 +109,8 @@ class ReplayedSegment {
   private file: DiskFile | null = null;
   private hasRot = false;
 
-  constructor(
-    private readonly disk: Disk,
-    private readonly directory: string,
-    readonly place: SegmentPlace,
-    /** Of its group; null where only the segment names it. */
-    private readonly identity: GroupIdentity | null,
-  ) {}
+  /** `home` has no identity where only the segment names its group. */
+  constructor(private readonly home: LogHome<GroupIdentity | null>, readonly place: SegmentPlace) {}
 
   add(part: Part): void {
     this.parts.push(part);
@@ -146,14 +129,9 @@ class ReplayedSegment {
     for (let from = 0, to = 1; from < parts.length; from = to, to += 1) {
       while (to < parts.length && follows(parts[to], parts[to - 1])) to += 1;
       const bytes = concatBytes(parts.slice(from, to).map((part) => part.bytes));
-      const reserve = new Reserve(this.disk, this.directory);
+      const reserve = new Reserve(this.home.disk, this.home.directory);
       reserve.use(() => this.open().writeAt(parts[from].position, bytes));
     }
-  }
-
-  finish(): void {
-    this.sync();
-    this.mark();
   }
 
   sync(): void {
@@ -167,33 +145,23 @@ class ReplayedSegment {
   }
 
   private open(): DiskFile {
-    const { number, first } = this.place;
-    return this.file ??= this.disk.open(
-      joinPath(this.directory, segmentName(number, first)),
-      "write",
-    );
-  }
-
-  private namedIdentity(): GroupIdentity {
-    const { header } = readHead(this.disk, this.directory, this.place, null);
-    return { cluster: header.cluster, group: header.group };
+    return this.file ??= this.home.disk.open(segmentPath(this.home.directory, this.place), "write");
   }
 
   /** A log whose header or mark cannot be read is judged when it is opened. */
   mark(): void {
-    const { disk, directory, place } = this;
-    try {
-      const identity = this.identity ?? this.namedIdentity();
-      const stated = readSyncMark(disk, directory, identity);
+    const { place } = this;
+    unlessCorrupt(() => {
+      const { cluster, group } = this.home.identity ?? readHead(this.home, place).header;
+      const home = { ...this.home, identity: { cluster, group } };
+      const stated = readSyncMark(home);
       if (stated?.segment === place.number && stated.bytes >= this.end) return;
       // Opening the log takes a marked segment's name for durable.
-      if (stated?.segment !== place.number) disk.syncDirectory(directory);
-      const mark = new SyncMarkFile(disk, directory, identity);
+      if (stated?.segment !== place.number) home.disk.syncDirectory(home.directory);
+      const mark = new SyncMarkFile(home);
       mark.write(place.number, this.end);
       if (this.hasRot) mark.sync();
-    } catch (thrown) {
-      if (!(thrown instanceof CorruptFileError)) throw thrown;
-    }
+    });
   }
 }
 

@@ -16,13 +16,13 @@ import { Magic, preamble } from "./file_format.ts";
 import {
   BatchWriter,
   JOURNAL_FILES,
-  type JournalOwner,
   journalSeed,
   PAGE_BYTES,
   type Part,
   sizeAfter,
 } from "./journal_batch.ts";
 import { JOURNAL_DIRECTORY, journalFile, syncNames } from "./layout.ts";
+import type { Start } from "./start_count.ts";
 
 /** Space that is filled with zeros at a time, and these. */
 const STEP_BYTES = 1024 * 1024;
@@ -53,7 +53,7 @@ export class JournalRing {
   /** `fileBytes`: largest size of one file. */
   constructor(
     private readonly disk: Disk,
-    private readonly owner: JournalOwner,
+    private readonly owner: Start,
     private readonly fileBytes: number,
     /** Whether no segment needs the batches of a lap and of those before it any more. */
     private readonly isFree: (lap: number) => boolean,

@@ -8,9 +8,9 @@ import type { Disk, DiskFile } from "./disk.ts";
 import { readIdentity } from "./identity.ts";
 import type { Part } from "./journal_batch.ts";
 import { readJournal } from "./journal_reader.ts";
-import { groupDirectory, joinPath, parseSegmentPath, segmentName } from "./layout.ts";
+import { groupDirectory, parseSegmentPath, segmentPath } from "./layout.ts";
 import { listSegments } from "./segment_chain.ts";
-import { readStartCount } from "./start_count.ts";
+import { lastStart } from "./start_count.ts";
 
 /** What a journal holds for segments that have not synced it themselves. */
 export interface JournalInspection {
@@ -30,8 +30,6 @@ export function inspectJournal(disk: Disk): JournalInspection | null {
   try {
     const identity = readIdentity(disk);
     if (identity === null) return null;
-    const { replicaId } = identity;
-    const startCounter = Math.max(identity.startCounter, readStartCount(disk, replicaId));
     const newest = new Map<number, string | null>();
     const part = (part: Part) => {
       const { directory, segment } = part;
@@ -43,7 +41,7 @@ export function inspectJournal(disk: Disk): JournalInspection | null {
       if (parts === undefined) segments.set(path, [part]);
       else parts.push(part);
     };
-    const batches = readJournal(disk, { replicaId, startCounter }, { part, lost: () => {} });
+    const batches = readJournal(disk, lastStart(disk, identity), { part, lost: () => {} });
     return { batches, bytes, segments };
   } catch (thrown) {
     if (thrown instanceof TrilogError) return null;
@@ -55,7 +53,7 @@ export function inspectJournal(disk: Disk): JournalInspection | null {
 function newestSegment(disk: Disk, directory: number): string | null {
   const path = groupDirectory(directory);
   const newest = listSegments(disk, path).at(-1);
-  return newest === undefined ? null : joinPath(path, segmentName(newest.number, newest.first));
+  return newest === undefined ? null : segmentPath(path, newest);
 }
 
 /** The same disk, read only, with the journal's bytes in the segments. */

@@ -14,10 +14,11 @@ import { TrilogError } from "../../base/errors.ts";
 import { type Disk, type DiskFile, isDiskFull } from "./disk.ts";
 import { DiskLayer, FileLayer } from "./disk_layer.ts";
 import { GroupCommit } from "./group_commit.ts";
-import { JOURNAL_FILES, type JournalOwner, PAGE_BYTES, type Part } from "./journal_batch.ts";
+import { JOURNAL_FILES, PAGE_BYTES, type Part } from "./journal_batch.ts";
 import { JournalRing } from "./journal_ring.ts";
 import { groupDirectory, parseSegmentPath, type SegmentPath } from "./layout.ts";
 import { OpenPaths } from "./open_paths.ts";
+import type { Start } from "./start_count.ts";
 
 /** Bytes of a segment's write up to which the journal takes it. */
 const SMALL_BYTES = 256 * 1024;
@@ -32,7 +33,7 @@ const SETTLING_AT_ONCE = 2;
 const STAGING_BYTES = 256 * 1024;
 
 /** An open data directory, as far as its journal is concerned. */
-export interface StoredOwner extends JournalOwner {
+export interface StoredOwner extends Start {
   /** Whether the identity file may lack this start. */
   readonly hasUnstored: boolean;
 }
@@ -88,9 +89,8 @@ export class JournaledDisk extends DiskLayer {
     for (const file of moved) file.settleNow();
     this.disk.rename(from, to);
     for (const file of moved) {
-      this.held.delete(file);
-      file.path = to + file.path.slice(from.length);
-      this.held.add(file);
+      this.held.move(file, from, to);
+      file.segment = parseSegmentPath(file.path);
     }
   }
 
@@ -298,21 +298,8 @@ class JournaledFile extends FileLayer {
   private syncedWrites = 0;
   private readonly own = new GroupCommit(() => this.syncFile());
 
-  constructor(
-    private readonly disk: JournaledDisk,
-    file: DiskFile,
-    private place: string,
-  ) {
+  constructor(private readonly disk: JournaledDisk, file: DiskFile, public path: string) {
     super(file);
-    this.segment = parseSegmentPath(place);
-  }
-
-  get path(): string {
-    return this.place;
-  }
-
-  set path(path: string) {
-    this.place = path;
     this.segment = parseSegmentPath(path);
   }
 

@@ -19,14 +19,7 @@ import { equalBytes, utf8, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
 import { type Disk, fits, withFile } from "./disk.ts";
-import {
-  checkPreamble,
-  encodeChecked,
-  FORMAT_VERSION,
-  Magic,
-  PREAMBLE_BYTES,
-  readChecked,
-} from "./file_format.ts";
+import { checkStart, encodeChecked, FORMAT_VERSION, Magic, readChecked } from "./file_format.ts";
 import { type GroupDirectory, listGroups } from "./groups.ts";
 import {
   IDENTITY_FILE,
@@ -40,12 +33,7 @@ import {
 } from "./layout.ts";
 import { setUint64 } from "./record.ts";
 import { BLOCK_BYTES, openSnapshotFile } from "./snapshot_format.ts";
-
-/** Who opened a directory: the last start of a replica. */
-interface Start {
-  readonly replicaId: string;
-  readonly startCounter: number;
-}
+import type { Start } from "./start_count.ts";
 
 /** Whether the last start was one of this trilog, or of one with the same formats. Throws `corrupt`. */
 export function wasOpenedHere(disk: Disk, start: Start): boolean {
@@ -111,11 +99,7 @@ function unlessUnreadable(check: () => void): void {
 
 function checkFile(disk: Disk, path: string): void {
   if (!disk.exists(path)) return;
-  unlessUnreadable(() => {
-    const start = new Uint8Array(PREAMBLE_BYTES);
-    const count = withFile(disk, path, "read", (file) => file.readAt(0, start));
-    checkPreamble(start.subarray(0, count), null, path);
-  });
+  unlessUnreadable(() => withFile(disk, path, "read", (file) => checkStart(file, null, path)));
 }
 
 function checkNewestSnapshot(
@@ -125,6 +109,6 @@ function checkNewestSnapshot(
 ): void {
   const last = disk.list(directory).flatMap((name) => parseSnapshotName(name) ?? []).at(-1);
   if (identity === null || last === undefined) return;
-  using reader = openSnapshotFile(disk, directory, identity, last);
+  using reader = openSnapshotFile({ disk, directory, identity }, last);
   requireKnownState(reader.parts(BLOCK_BYTES));
 }

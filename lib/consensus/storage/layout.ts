@@ -51,6 +51,16 @@ export function segmentName(number: number, first: Index): string {
   return `${digits(number, NUMBER_DIGITS)}-${digits(first, INDEX_DIGITS)}.segment`;
 }
 
+/** A segment file, as its name says. */
+export interface SegmentPlace {
+  readonly number: number;
+  readonly first: Index;
+}
+
+export function segmentPath(directory: string, { number, first }: SegmentPlace): string {
+  return joinPath(directory, segmentName(number, first));
+}
+
 export function indexName(number: number): string {
   return `${digits(number, NUMBER_DIGITS)}.index`;
 }
@@ -60,7 +70,7 @@ export function snapshotName(last: LogId): string {
 }
 
 /** Number and first index of a segment file's name; null for any other name. */
-export function parseSegmentName(name: string): { number: number; first: Index } | null {
+export function parseSegmentName(name: string): SegmentPlace | null {
   const match = /^(\d{8,})-(\d{16})\.segment$/.exec(name);
   return match === null ? null : { number: Number(match[1]), first: Number(match[2]) };
 }

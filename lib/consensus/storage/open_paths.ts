@@ -1,10 +1,6 @@
 /** Open files by path, so that a change of one name does not look at thousands of files. */
 
-interface Named {
-  readonly path: string;
-}
-
-export class OpenPaths<File extends Named> {
+export class OpenPaths<File extends { path: string }> {
   private readonly files = new Set<File>();
   /** By the path of each file and of every directory above it. */
   private readonly byPath = new Map<string, Set<File>>();
@@ -22,7 +18,6 @@ export class OpenPaths<File extends Named> {
     }
   }
 
-  /** Before its path changes. */
   delete(file: File): void {
     if (!this.files.delete(file)) return;
     for (const path of pathsTo(file.path)) {
@@ -30,6 +25,13 @@ export class OpenPaths<File extends Named> {
       files.delete(file);
       if (files.size === 0) this.byPath.delete(path);
     }
+  }
+
+  /** Gives a file that is `from` or lies below it its path after a rename. */
+  move(file: File, from: string, to: string): void {
+    this.delete(file);
+    file.path = to + file.path.slice(from.length);
+    this.add(file);
   }
 
   /** The files with this path, and those below it. */

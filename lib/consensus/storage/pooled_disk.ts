@@ -26,7 +26,8 @@ export class PooledDisk extends DiskLayer {
   /** Files that were opened and not closed by their users. */
   private readonly held = new OpenPaths<PooledFile>();
   private newest: PooledFile | null = null;
-
+  /** Syncs in the background. */
+  private syncs = 0;
   private isCrowded = false;
 
   /**
@@ -40,9 +41,6 @@ export class PooledDisk extends DiskLayer {
   ) {
     super(disk);
   }
-
-  /** Syncs in the background. */
-  private syncs = 0;
 
   /** Descriptors that are taken just now. */
   get descriptors(): number {
@@ -61,12 +59,7 @@ export class PooledDisk extends DiskLayer {
   override rename(from: string, to: string): void {
     this.keepOpen(to);
     this.disk.rename(from, to);
-    for (const file of this.held.under(from)) {
-      if (file.isNameless) continue;
-      this.held.delete(file);
-      file.path = to + file.path.slice(from.length);
-      this.held.add(file);
-    }
+    for (const file of this.held.under(from)) if (!file.isNameless) this.held.move(file, from, to);
   }
 
   override syncDirectory(path: string): void {
@@ -153,17 +146,10 @@ export class PooledDisk extends DiskLayer {
 
   /** Closes the least recently used file; false where none can be closed. */
   private closeOne(): boolean {
-    let unsynced: PooledFile | null = null;
-    for (const file of this.inUse) {
-      if (file.isBusy) continue;
-      if (!file.isUnsynced) {
-        file.rest();
-        return true;
-      }
-      unsynced ??= file;
-    }
-    unsynced?.rest();
-    return unsynced !== null;
+    const idle = () => this.inUse.values().filter((file) => !file.isBusy);
+    const file = idle().find((file) => !file.isUnsynced) ?? idle().next().value;
+    file?.rest();
+    return file !== undefined;
   }
 
   private keepOpen(path: string): void {
@@ -173,7 +159,7 @@ export class PooledDisk extends DiskLayer {
 
 class PooledFile implements DiskFile {
   private inner: DiskFile | null = null;
-  private unsynced: boolean;
+  isUnsynced: boolean;
   private syncing = 0;
   /** Its name is not its own any more. */
   isNameless = false;
@@ -188,15 +174,11 @@ class PooledFile implements DiskFile {
     private mode: "read" | "write" | "create",
   ) {
     // An older file may have unsynced writes of its last user.
-    this.unsynced = mode !== "read";
+    this.isUnsynced = mode !== "read";
   }
 
   get isBusy(): boolean {
     return this.syncing > 0 || this.isNameless;
-  }
-
-  get isUnsynced(): boolean {
-    return this.unsynced;
   }
 
   /** The open file. Throws what opening throws, or what a sync has failed with. */
@@ -216,8 +198,8 @@ class PooledFile implements DiskFile {
     this.inner = null;
     this.pool.closed(this, true);
     try {
-      if (this.unsynced) inner?.syncNow();
-      this.unsynced = false;
+      if (this.isUnsynced) inner?.syncNow();
+      this.isUnsynced = false;
     } catch (thrown) {
       this.failure = new FailedSyncError(thrown);
     } finally {
@@ -240,39 +222,37 @@ class PooledFile implements DiskFile {
   }
 
   writeAt(position: number, bytes: Uint8Array): void {
-    const inner = this.ready();
-    this.noteWrite();
-    inner.writeAt(position, bytes);
+    this.readyToWrite().writeAt(position, bytes);
   }
 
   truncate(size: number): void {
-    const inner = this.ready();
-    this.noteWrite();
-    inner.truncate(size);
+    this.readyToWrite().truncate(size);
   }
 
-  private noteWrite(): void {
-    this.unsynced = true;
+  private readyToWrite(): DiskFile {
+    const inner = this.ready();
+    this.isUnsynced = true;
     this.writes += 1;
+    return inner;
   }
 
   async sync(): Promise<void> {
-    if (this.failure === null && !this.unsynced) return;
+    if (this.failure === null && !this.isUnsynced) return;
     const inner = this.ready();
     const { writes } = this;
     this.syncing += 1;
     try {
       await this.pool.sync(inner);
-      if (writes === this.writes) this.unsynced = false;
+      if (writes === this.writes) this.isUnsynced = false;
     } finally {
       this.syncing -= 1;
     }
   }
 
   syncNow(): void {
-    if (this.failure === null && !this.unsynced) return;
+    if (this.failure === null && !this.isUnsynced) return;
     this.ready().syncNow();
-    this.unsynced = false;
+    this.isUnsynced = false;
   }
 
   close(): void {

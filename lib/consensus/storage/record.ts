@@ -176,9 +176,7 @@ export class RecordWriter {
   }
 
   private grow(needed: number): void {
-    let size = this.bytes.length;
-    while (size < needed) size *= 2;
-    const larger = new Uint8Array(size);
+    const larger = new Uint8Array(2 ** Math.ceil(Math.log2(needed)));
     larger.set(this.bytes.subarray(0, this.length));
     this.bytes = larger;
     this.view = viewOf(larger);
@@ -188,6 +186,12 @@ export class RecordWriter {
 export function setUint64(view: DataView, at: number, value: number): void {
   view.setUint32(at, value % TWO_32, true);
   view.setUint32(at + 4, Math.floor(value / TWO_32), true);
+}
+
+export function packUint64s(...values: number[]): Uint8Array {
+  const bytes = new Uint8Array(8 * values.length);
+  values.forEach((value, at) => setUint64(viewOf(bytes), 8 * at, value));
+  return bytes;
 }
 
 export function getUint64(view: DataView, at: number): number {

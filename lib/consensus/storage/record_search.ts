@@ -2,25 +2,19 @@
  * Looks for records at every position of some bytes, in time linear in their number whatever they
  * hold. Payloads may be shaped like record headers that claim long payloads; a checksum computed
  * over each claim would be quadratic. CRC-32 is linear over GF(2), so the checksum of any stretch
- * follows from two registers: `C(a, b) = P(b) xor P(a) * x^(8 (b - a))`, where `P(n)` is the
- * register after the first `n` bytes. One pass keeps the register of every 64th position.
+ * follows from two others: `C(a, b) = P(b) xor P(a) * x^(8 (b - a))`, where `P(n)` is the checksum
+ * of the first `n` bytes. One pass keeps that of every 64th position.
  *
  * Source: M. Adler, zlib `crc32_combine`.
  */
 
+import { crc32 } from "node:zlib";
+
 const POLYNOMIAL = 0xedb88320;
 /** The polynomial 1, in the reflected form of CRC-32. */
 const ONE = 0x80000000;
-const SPACING_SHIFT = 6;
+const SPACING_BYTES = 64;
 const LOW_BITS = 12;
-
-const TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
-  let register = byte;
-  for (let bit = 0; bit < 8; bit += 1) {
-    register = (register & 1) === 1 ? (register >>> 1) ^ POLYNOMIAL : register >>> 1;
-  }
-  return register;
-});
 
 /** Product of two polynomials modulo that of CRC-32. */
 function multiply(left: number, right: number): number {
@@ -41,29 +35,21 @@ function powers(base: number, count: number): Int32Array {
   return result;
 }
 
-/** Powers for all searches; made for the first one, because most processes never search. */
-let sharedPowers: Int32Array | null = null;
+/** `x^(8 n)` for `n` below `2 ** LOW_BITS`; made for the first search, as most processes make none. */
+let lowPowers: Int32Array;
 
 export class RecordSearch {
-  /** Register after every 64th byte, from 0 on. */
-  private readonly registers: Int32Array;
-  /** `x^(8 n)` for `n` below `2 ** LOW_BITS`. */
-  private readonly lowPowers: Int32Array;
+  /** `P(n)` for every 64th `n`, from 0 on. */
+  private readonly prefixes: Uint32Array;
   /** `x^(8 n)` for multiples `n` of `2 ** LOW_BITS`. */
   private readonly highPowers: Int32Array;
 
   constructor(readonly bytes: Uint8Array) {
-    sharedPowers ??= powers(TABLE[ONE & 0xff] ^ (ONE >>> 8), 2 ** LOW_BITS);
-    this.lowPowers = sharedPowers;
-    this.registers = new Int32Array((bytes.length >>> SPACING_SHIFT) + 1);
-    let register = 0;
-    for (let at = 0; at < bytes.length; at += 1) {
-      if ((at & (2 ** SPACING_SHIFT - 1)) === 0) this.registers[at >>> SPACING_SHIFT] = register;
-      register = TABLE[(register ^ bytes[at]) & 0xff] ^ (register >>> 8);
+    this.prefixes = new Uint32Array(Math.floor(bytes.length / SPACING_BYTES) + 1);
+    for (let slot = 1; slot < this.prefixes.length; slot += 1) {
+      this.prefixes[slot] = this.prefix(slot * SPACING_BYTES, slot - 1);
     }
-    const rest = bytes.length & (2 ** SPACING_SHIFT - 1);
-    if (rest === 0) this.registers[bytes.length >>> SPACING_SHIFT] = register;
-    const { lowPowers } = this;
+    lowPowers ??= powers(ONE >>> 8, 2 ** LOW_BITS);
     const step = multiply(lowPowers[2 ** LOW_BITS - 1], lowPowers[1]);
     this.highPowers = powers(step, (bytes.length >>> LOW_BITS) + 1);
   }
@@ -71,19 +57,12 @@ export class RecordSearch {
   /** CRC-32 of the bytes in [from, to), going on from the checksum `seed`, as an unsigned number. */
   checksum(from: number, to: number, seed: number): number {
     const length = to - from;
-    const power = multiply(
-      this.highPowers[length >>> LOW_BITS],
-      this.lowPowers[length & (2 ** LOW_BITS - 1)],
-    );
-    return ~(this.registerAt(to) ^ multiply(power, this.registerAt(from) ^ ~seed)) >>> 0;
+    const power = multiply(this.highPowers[length >>> LOW_BITS], lowPowers[length % 2 ** LOW_BITS]);
+    return (this.prefix(to) ^ multiply(power, this.prefix(from) ^ seed)) >>> 0;
   }
 
-  private registerAt(position: number): number {
-    const slot = position >>> SPACING_SHIFT;
-    let register = this.registers[slot];
-    for (let at = slot << SPACING_SHIFT; at < position; at += 1) {
-      register = TABLE[(register ^ this.bytes[at]) & 0xff] ^ (register >>> 8);
-    }
-    return register;
+  /** `P(end)`, from the one that is kept in `slot`. */
+  private prefix(end: number, slot = Math.floor(end / SPACING_BYTES)): number {
+    return crc32(this.bytes.subarray(slot * SPACING_BYTES, end), this.prefixes[slot]);
   }
 }

@@ -11,16 +11,21 @@
  */
 
 import type { Logger } from "../../base/logger.ts";
-import { NO_MEMBERS } from "../raft/membership.ts";
-import type { HardState, SnapshotMeta } from "../raft/types.ts";
+import type { HardState, Membership, SnapshotMeta } from "../raft/types.ts";
 import { readOrCorrupt } from "./corrupt_file.ts";
-import { type Disk, type DiskFile, withFile } from "./disk.ts";
-import { joinPath, makeDurableDirectory, segmentName, SET_ASIDE_DIRECTORY } from "./layout.ts";
+import { type DiskFile, withFile } from "./disk.ts";
+import {
+  joinPath,
+  makeDurableDirectory,
+  segmentName,
+  segmentPath,
+  SET_ASIDE_DIRECTORY,
+} from "./layout.ts";
 import { RecordKind } from "./record.ts";
 import { type RecoveryPlan, RecoveryPlanner } from "./recovery_plan.ts";
 import { createSegment, type Segment, type SegmentFile } from "./segment.ts";
 import { headerAfter, LogIndex, writeIndexFile } from "./segment_index.ts";
-import type { OpenOptions } from "./store.ts";
+import type { LogHome } from "./store.ts";
 
 export interface RecoveredLog {
   readonly active: Segment;
@@ -36,29 +41,29 @@ export interface RecoveredLog {
 
 type Newest = RecoveryPlan["newest"];
 
-/** Opens the log in `options.directory`, or makes a new one where there is none. */
-export function recoverLog(disk: Disk, options: OpenOptions, logger: Logger): RecoveredLog {
-  const { directory, identity } = options;
-  const planner = new RecoveryPlanner(disk, directory, identity, "opening");
+/** Opens the log of a directory, or makes a new one with `bootstrap` where there is none. */
+export function recoverLog(home: LogHome, bootstrap: Membership, logger: Logger): RecoveredLog {
+  const { disk, directory, identity } = home;
+  const planner = new RecoveryPlanner(home, "opening");
   const plan = planner.plan();
   const note = (note: string) => logger.warn("log recovery", { group: identity.group, note });
   for (const { problem } of planner.faults) note(`a file is not used: ${problem}`);
-  if (plan === null) return createLog(disk, options);
+  if (plan === null) return createLog(home, bootstrap);
   const { newest, successor, segments, index } = plan;
-  if (newest.end < newest.sizeBytes) setAside(disk, directory, newest, note);
+  if (newest.end < newest.sizeBytes) setAside(home, newest, note);
   if (successor !== null) {
     const tail = newest.tail.filter(({ kind }) => kind !== RecordKind.marker);
-    createSegment(disk, directory, successor, tail).file.close();
+    createSegment(home, successor, tail).file.close();
     note(`${tail.length} records that may not have been synced are written again`);
-    tidy(disk, directory, plan, logger);
+    tidy(home, plan, logger);
     // What is on the disk now is opened as it would be later.
-    return recoverLog(disk, options, logger);
+    return recoverLog(home, bootstrap, logger);
   }
   const file = disk.open(newest.path, "write");
   try {
     settle(file, newest);
     if (plan.hasUnsyncedNames) disk.syncDirectory(directory);
-    tidy(disk, directory, plan, logger);
+    tidy(home, plan, logger);
   } catch (thrown) {
     file.close();
     throw thrown;
@@ -70,20 +75,19 @@ export function recoverLog(disk: Disk, options: OpenOptions, logger: Logger): Re
   return { active, records, segments, index, hardState, snapshots };
 }
 
-function createLog(disk: Disk, { directory, identity, bootstrap }: OpenOptions): RecoveredLog {
-  makeDurableDirectory(disk, directory);
-  const index = new LogIndex(0, null, bootstrap ?? NO_MEMBERS, 0);
+function createLog(home: LogHome, bootstrap: Membership): RecoveredLog {
+  makeDurableDirectory(home.disk, home.directory);
+  const index = new LogIndex(0, null, bootstrap, 0);
   const hardState = { term: 0, vote: null, commit: 0 };
-  const fields = { ...identity, number: 1, previousBytes: 0, reset: true, hardState };
-  const active = createSegment(disk, directory, headerAfter(index, fields));
+  const fields = { ...home.identity, number: 1, previousBytes: 0, reset: true, hardState };
+  const active = createSegment(home, headerAfter(index, fields));
   const segments = [{ number: 1, first: 1, bytes: active.initialBytes }];
   return { active, records: 1, segments, index, hardState, snapshots: [] };
 }
 
 /** Keeps a copy of the bytes that never became durable, for people to look at. */
 function setAside(
-  disk: Disk,
-  directory: string,
+  { disk, directory }: LogHome,
   { path, header, end, sizeBytes }: Newest,
   note: (text: string) => void,
 ): void {
@@ -117,14 +121,12 @@ function settle(file: DiskFile, { path, syncedBytes, end, sizeBytes }: Newest): 
 }
 
 /** The steps that wait until the newest segment and its name are durable. */
-function tidy(disk: Disk, directory: string, plan: RecoveryPlan, logger: Logger): void {
-  for (const { number, first, bytes } of plan.overlong) {
-    const path = joinPath(directory, segmentName(number, first));
-    withFile(disk, path, "write", (file) => file.truncate(bytes));
+function tidy(home: LogHome, plan: RecoveryPlan, logger: Logger): void {
+  const { disk, directory } = home;
+  for (const listed of plan.overlong) {
+    withFile(disk, segmentPath(directory, listed), "write", (file) => file.truncate(listed.bytes));
   }
-  for (const [number, bytes] of plan.indexFiles) {
-    writeIndexFile(disk, directory, number, bytes, logger);
-  }
+  for (const [number, bytes] of plan.indexFiles) writeIndexFile(home, number, bytes, logger);
   for (const name of plan.unneeded) disk.remove(joinPath(directory, name));
   const superseded = plan.unneeded.filter((name) => name.endsWith(".segment")).length;
   if (superseded > 0) logger.warn("superseded segments are removed", { directory, superseded });

@@ -18,7 +18,7 @@
 
 import type { HardState, Index, SnapshotMeta } from "../raft/types.ts";
 import { corrupt, CorruptFileError, type Fault, faultOf, noting } from "./corrupt_file.ts";
-import { type Disk, withFile } from "./disk.ts";
+import { withFile } from "./disk.ts";
 import {
   indexName,
   joinPath,
@@ -52,7 +52,7 @@ import {
 } from "./segment_chain.ts";
 import { encodeIndexFile, headerAfter, LogIndex, readIndexFile } from "./segment_index.ts";
 import { openSnapshotFile } from "./snapshot_format.ts";
-import type { GroupIdentity } from "./store.ts";
+import type { LogHome } from "./store.ts";
 import { readSyncMark, type SyncMark } from "./sync_mark.ts";
 
 /** What a log holds, and what must be done before it is written to. */
@@ -130,27 +130,24 @@ export class RecoveryPlanner {
 
   /** What is found is added to `faults`. */
   constructor(
-    private readonly disk: Disk,
-    private readonly directory: string,
-    private readonly identity: GroupIdentity,
+    private readonly home: LogHome,
     private readonly depth: Depth,
     readonly faults: Fault[] = [],
   ) {
     this.mark = this.readMark();
-    this.names = disk.list(directory);
+    this.names = home.disk.list(home.directory);
   }
 
   /** Null where there is no log, or faults hide it. */
   plan(): RecoveryPlan | null {
-    const { disk, directory, identity, names } = this;
-    const chain = this.check(() => findChain(disk, directory, identity, names));
+    const chain = this.check(() => findChain(this.home, this.names));
     const plan = chain === null ? this.walkEach() : this.follow(chain);
     this.readSnapshots(plan);
     if (plan !== null) this.checkBase(plan);
     return plan;
   }
 
-  private check<T>(look: () => T, file = this.directory): T | null {
+  private check<T>(look: () => T, file = this.home.directory): T | null {
     return this.depth === "opening" ? look() : noting(this.faults, file, look);
   }
 
@@ -168,29 +165,27 @@ export class RecoveryPlanner {
   /** A mark that cannot be read costs its evidence: the records must do without. */
   private readMark(): SyncMark | null {
     try {
-      return readSyncMark(this.disk, this.directory, this.identity);
+      return readSyncMark(this.home);
     } catch (thrown) {
       if (this.depth === "opening" && !(thrown instanceof CorruptFileError)) throw thrown;
-      this.faults.push(faultOf(thrown, this.directory, true));
+      this.faults.push(faultOf(thrown, this.home.directory, true));
       return null;
     }
   }
 
   /** Without a chain each header is judged by itself, so that every bad one is named. */
   private walkEach(): null {
-    const { disk, directory, identity, mark, names } = this;
-    const places = listSegments(disk, directory, names);
-    if (places.length === 0) this.check(() => checkBlank(directory, mark, names));
-    for (const place of places) {
-      this.check(() => this.walk(readHead(disk, directory, place, identity), null, () => {}));
-    }
+    const { home, mark, names } = this;
+    const places = listSegments(home.disk, home.directory, names);
+    if (places.length === 0) this.check(() => checkBlank(home.directory, mark, names));
+    for (const place of places) this.check(() => this.walk(readHead(home, place), null, () => {}));
     return null;
   }
 
   private follow(chain: Chain): RecoveryPlan | null {
     const { heads } = chain;
     const { header } = heads.at(-1)!;
-    this.check(() => checkNewest(this.directory, header.number, this.mark, this.names));
+    this.check(() => checkNewest(this.home.directory, header.number, this.mark, this.names));
     const index = new LogIndex(heads[0].header.first - 1, header.base, header.baseMembership, 0);
     for (let at = 0; at + 1 < heads.length; at += 1) {
       this.check(() => this.takeClosed(heads[at], lengthOfClosed(heads[at], heads[at + 1]), index));
@@ -201,18 +196,15 @@ export class RecoveryPlanner {
 
   /** Of a closed segment only the entries count: the header of a later one has the rest. */
   private takeClosed(head: Chain["heads"][number], bytes: number, index: LogIndex): void {
-    const { disk, directory, identity } = this;
+    const { directory, identity } = this.home;
     const { path, sizeBytes, header: { number, first, baseMembership } } = head;
     this.ifSound(() => checkFollows(head, index));
     this.files.push({ number, first, bytes });
     if (sizeBytes > bytes) this.overlong.push({ number, first, bytes });
-    const runs = readIndexFile(disk, directory, identity, number, bytes);
+    const runs = readIndexFile(this.home, number, bytes);
+    const closed = { bytes, indexed: runs !== null };
     const walkInto = (target: LogIndex) =>
-      this.walk(
-        head,
-        { bytes, indexed: runs !== null },
-        (record) => target.addRecord(number, record, path),
-      );
+      this.walk(head, closed, (record) => target.addRecord(number, record, path));
     if (runs === null) {
       const { records } = walkInto(index);
       this.indexFiles.set(number, encodeIndexFile(identity, { number, bytes, records }, index));
@@ -228,7 +220,7 @@ export class RecoveryPlanner {
   }
 
   private takeNewest({ heads, leftovers }: Chain, index: LogIndex): RecoveryPlan | null {
-    const { identity, names, files: segments, overlong, indexFiles } = this;
+    const { home: { identity }, names, files: segments, overlong, indexFiles } = this;
     const head = heads.at(-1)!;
     const { path, header: { number, first } } = head;
     let { hardState } = head.header;
@@ -278,7 +270,7 @@ export class RecoveryPlanner {
     let records = 1;
     let syncedBytes = Math.max(initialBytes, this.mark?.segment === number ? this.mark.bytes : 0);
     const line = () => closed?.bytes ?? syncedBytes;
-    const sizeBytes = withFile(this.disk, path, "read", (file) => {
+    const sizeBytes = withFile(this.home.disk, path, "read", (file) => {
       const size = file.size();
       for (const record of recordsIn({ ...head, file }, size, (offset) => bad.push(offset))) {
         counts.entries += countOf(record);
@@ -311,14 +303,14 @@ export class RecoveryPlanner {
 
   /** Only the snapshot under the log is needed; without another one more of the log is applied. */
   private readSnapshots(plan: RecoveryPlan | null): void {
-    const { disk, directory, identity } = this;
+    const { directory } = this.home;
     const base = plan?.index.base?.last;
     for (const name of this.names) {
       const last = parseSnapshotName(name);
       if (last === null) continue;
       const file = joinPath(directory, name);
       const look = () => {
-        using reader = openSnapshotFile(disk, directory, identity, last);
+        using reader = openSnapshotFile(this.home, last);
         if (this.depth === "states") { for (const _ of reader.parts()); }
         this.snapshots.push({ file, meta: reader.meta, stateBytes: reader.size });
       };
@@ -332,7 +324,7 @@ export class RecoveryPlanner {
   private checkBase({ index: { base, firstIndex }, segments: [oldest] }: RecoveryPlan): void {
     const last = base?.last ?? { index: 0, term: 0 };
     const fault = (name: string, state: string) =>
-      this.fault(joinPath(this.directory, name), 0, state);
+      this.fault(joinPath(this.home.directory, name), 0, state);
     if (firstIndex > last.index + 1) {
       const state = `entries ${last.index + 1} to ${firstIndex - 1} before it are missing`;
       fault(segmentName(oldest.number, oldest.first), state);

@@ -6,23 +6,32 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { type Codec, flag, grown, nullable, record, text, whole } from "../../base/codec.ts";
+import {
+  type Codec,
+  type Decoded,
+  flag,
+  grown,
+  nullable,
+  record,
+  text,
+  whole,
+} from "../../base/codec.ts";
 import { displayText, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { isNewer } from "../../base/levels.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
 import { membershipFromWire, membershipToWire } from "../raft/membership.ts";
-import type { HardState, Index, LogId, Membership, SnapshotMeta } from "../raft/types.ts";
-import { type Disk, type DiskFile, isDiskFull, type ReadableFile } from "./disk.ts";
+import type { HardState, LogId, Membership, SnapshotMeta } from "../raft/types.ts";
+import { type DiskFile, type ReadableFile, unlessFull } from "./disk.ts";
 import {
-  checkPreamble,
+  checkStart,
   Magic,
   preamble,
   PREAMBLE_BYTES,
   writeAndRename,
   writeInSteps,
 } from "./file_format.ts";
-import { joinPath, segmentName } from "./layout.ts";
+import { segmentPath, type SegmentPlace } from "./layout.ts";
 import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
 import {
   checksumSeed,
@@ -34,14 +43,11 @@ import {
   RecordWriter,
   type StoredRecord,
 } from "./record.ts";
-import type { GroupIdentity } from "./store.ts";
+import type { GroupIdentity, LogHome } from "./store.ts";
 
 const time: Codec<number> = {
   encode: (value) => value,
-  decode(packed, thing) {
-    if (typeof packed === "number") return packed;
-    return whole.decode(packed, thing);
-  },
+  decode: (packed, thing) => typeof packed === "number" ? packed : whole.decode(packed, thing),
 };
 const logId: Codec<LogId> = record({ index: whole, term: whole });
 export const membership: Codec<Membership> = {
@@ -51,63 +57,49 @@ export const membership: Codec<Membership> = {
 const hardState: Codec<HardState> = record({ term: whole, vote: nullable(text), commit: whole });
 export const snapshotMeta: Codec<SnapshotMeta> = record({ last: logId, timeMs: time, membership });
 
-/** What a segment says about itself and about the log before it. */
-export interface SegmentHeader {
-  readonly cluster: string;
-  readonly group: string;
-  /** Running number, from 1; a number is used again only after its file was set aside empty. */
-  readonly number: number;
-  /** Index that follows the log before this segment. */
-  readonly first: Index;
-  /** Bytes of the previous segment that belong to the log; 0 for the first segment. */
-  readonly previousBytes: number;
-  /** The log begins again here, on `base`: no earlier segment counts. */
-  readonly reset: boolean;
-  readonly hardState: HardState;
-  /** Snapshot after which the log begins, if any. */
-  readonly base: SnapshotMeta | null;
-  /** Membership before all entries of the log: that of `base`, or the bootstrap's. */
-  readonly baseMembership: Membership;
-  /** Membership in force where this segment begins. */
-  readonly membership: Membership;
-  /** `timeMs` of the last entry before this segment. */
-  readonly lastTimeMs: number;
-  /** Replica that wrote it; null in format version 1, and where the writer has no identity. */
-  readonly replica: string | null;
-  /** Of a closed segment that was written again: repaired, or by a release without superfluous commands. */
-  readonly rewritten: RewrittenSegment | null;
-}
-
 /** What a segment that was rewritten says about itself. */
-export interface RewrittenSegment {
+const rewritten = record({
   /** Bytes of the segment as it was closed, which the next one's `previousBytes` states. */
-  readonly closedBytes: number;
+  closedBytes: whole,
   /** Bytes that follow the header now. */
-  readonly bodyBytes: number;
+  bodyBytes: whole,
   /** Superfluous commands before this entry are gone; 0 after a repair, which may bring them back. */
-  readonly before: Index;
-}
+  before: whole,
+});
+
+/** What a segment says about itself and about the log before it. */
+const fullHeader = record({
+  cluster: text,
+  group: text,
+  /** Running number, from 1; a number is used again only after its file was set aside empty. */
+  number: whole,
+  /** Index that follows the log before this segment. */
+  first: whole,
+  /** Bytes of the previous segment that belong to the log; 0 for the first segment. */
+  previousBytes: whole,
+  /** The log begins again here, on `base`: no earlier segment counts. */
+  reset: flag,
+  hardState,
+  /** Snapshot after which the log begins, if any. */
+  base: nullable(snapshotMeta),
+  /** Membership before all entries of the log: that of `base`, or the bootstrap's. */
+  baseMembership: membership,
+  /** Membership in force where this segment begins. */
+  membership,
+  /** `timeMs` of the last entry before this segment. */
+  lastTimeMs: time,
+  /** Replica that wrote it; null in format version 1, and where the writer has no identity. */
+  replica: nullable(text),
+  /** Of a closed segment that was written again: repaired, or by a release without superfluous commands. */
+  rewritten: nullable(rewritten),
+});
+type SegmentHeader = Decoded<typeof fullHeader>;
 
 /** The header of a segment that is made; a replica that is left out is stored as unknown. */
 export type NewSegment =
   & Omit<SegmentHeader, "replica" | "rewritten">
   & Pick<GroupIdentity, "replica">;
 
-const fullHeader: Codec<SegmentHeader> = record({
-  cluster: text,
-  group: text,
-  number: whole,
-  first: whole,
-  previousBytes: whole,
-  reset: flag,
-  hardState,
-  base: nullable(snapshotMeta),
-  baseMembership: membership,
-  membership,
-  lastTimeMs: time,
-  replica: nullable(text),
-  rewritten: nullable(record({ closedBytes: whole, bodyBytes: whole, before: whole })),
-});
 const headerCodec = grown(
   grown(fullHeader, { fields: 11, added: [null, null] }),
   { fields: 12, added: [null] },
@@ -149,12 +141,6 @@ export function baseIn(record: StoredRecord, path: string): SnapshotMeta {
   return snapshotMeta.decode(unpack(record.payload), `${path} at ${record.position}`);
 }
 
-/** A segment file, as its name says. */
-export interface SegmentPlace {
-  readonly number: number;
-  readonly first: Index;
-}
-
 /** A segment file that belongs to the log. */
 export interface SegmentFile extends SegmentPlace {
   /** Bytes that belong to the log; the newest segment's grow. */
@@ -185,13 +171,12 @@ const writer = new RecordWriter();
  * left behind) or `disk_failed`.
  */
 export function createSegment(
-  disk: Disk,
-  directory: string,
+  home: LogHome,
   fields: NewSegment,
   tail: readonly RecordFields[] = [],
 ): Segment {
   const header: SegmentHeader = { ...fields, replica: fields.replica ?? null, rewritten: null };
-  const path = joinPath(directory, segmentName(header.number, header.first));
+  const path = segmentPath(home.directory, header);
   const payload = encodeHeader(header);
   const headerEnd = PREAMBLE_BYTES + RECORD_HEADER_BYTES + payload.length;
   let initialBytes = headerEnd;
@@ -201,12 +186,12 @@ export function createSegment(
   writer.add(RecordKind.header, 0, header.first, header.hardState.term, 0, payload);
   for (const item of tail) writer.addRecord(item);
   assert(writer.end === initialBytes, "a new segment is as long as it says");
-  const file = writeAndRename(disk, path, (file) => {
+  const file = writeAndRename(home.disk, path, (file) => {
     file.writeAt(0, preamble(Magic.segment));
     file.writeAt(PREAMBLE_BYTES, writer.finish());
   });
   writer.release();
-  syncName(disk, directory, path);
+  syncName(home, path);
   return { path, file, seed, header, headerEnd, initialBytes };
 }
 
@@ -220,8 +205,7 @@ const PART_BYTES = 1024 * 1024;
  * stays) or `disk_failed`.
  */
 export function* rewriteSegment(
-  disk: Disk,
-  directory: string,
+  home: LogHome,
   { path, seed, header }: Segment,
   bytes: number,
   records: Iterable<RecordFields>,
@@ -235,7 +219,7 @@ export function* rewriteSegment(
   const headerEnd = PREAMBLE_BYTES + RECORD_HEADER_BYTES + room;
   let end = headerEnd;
   const writer = new RecordWriter().start(seed, end, 0);
-  const named = yield* writeInSteps(disk, path, function* (file) {
+  const named = yield* writeInSteps(home.disk, path, function* (file) {
     const flush = () => {
       file.writeAt(end, writer.finish());
       end = writer.end;
@@ -262,7 +246,7 @@ export function* rewriteSegment(
     file.writeAt(PREAMBLE_BYTES, writer.finish());
   });
   named.close();
-  syncName(disk, directory, path);
+  syncName(home, path);
   return end;
 }
 
@@ -270,14 +254,10 @@ export function* rewriteSegment(
  * From its name on the segment before counts as it was closed. Whether a crash would show the name is
  * open until this returns: so the log cannot go on without it, whatever the reason is.
  */
-function syncName(disk: Disk, directory: string, path: string): void {
-  try {
-    disk.syncDirectory(directory);
-  } catch (thrown) {
-    if (!isDiskFull(thrown)) throw thrown;
-    const { message } = thrown;
-    throw new TrilogError("disk_failed", `Cannot begin ${path}: ${message}`, { cause: thrown });
-  }
+function syncName({ disk, directory }: LogHome, path: string): void {
+  unlessFull(() => disk.syncDirectory(directory), (cause) => {
+    throw new TrilogError("disk_failed", `Cannot begin ${path}: ${cause.message}`, { cause });
+  });
 }
 
 /** A header is shorter, as a rule. */
@@ -315,30 +295,24 @@ class FileHead implements ReadableFile {
   }
 }
 
-/**
- * Opens a segment for reading, with its header. `expected`: the group it must belong to; null: any
- * (for inspection). Throws `corrupt` or `unsupported_version`.
- */
-export function openSegment(
-  disk: Disk,
-  directory: string,
-  place: SegmentPlace,
-  expected: GroupIdentity | null,
-): Segment {
-  const name = joinPath(directory, segmentName(place.number, place.first));
-  const file = disk.open(name, "read");
+/** Without an identity the segment may be any group's: for inspection. */
+type AnyHome = LogHome<GroupIdentity | null>;
+
+/** Opens a segment for reading, with its header. Throws `corrupt` or `unsupported_version`. */
+export function openSegment(home: AnyHome, place: SegmentPlace): Segment & Disposable {
+  const name = segmentPath(home.directory, place);
+  const file = home.disk.open(name, "read");
   try {
     const head = new FileHead(file);
-    const start = new Uint8Array(PREAMBLE_BYTES);
-    const count = readOrCorrupt(head, name, 0, start);
-    checkPreamble(start.subarray(0, count), Magic.segment, name);
-    const identity = expected ?? claimedIdentity(head, name);
+    checkStart(head, Magic.segment, name);
+    const identity = home.identity ?? claimedIdentity(head, name);
     const seed = checksumSeed(identity, place.number);
     const stored = new RecordReader(head, name, seed, head.size(), HEAD_BYTES - PREAMBLE_BYTES)
       .at(PREAMBLE_BYTES);
     if (stored === null) throw wrongHeader(head, name, identity, place.number);
     const header = readHeader(stored, name, identity, place);
-    return { path: name, file, seed, header, headerEnd: stored.end, initialBytes: stored.synced };
+    const sizes = { headerEnd: stored.end, initialBytes: stored.synced };
+    return { path: name, file, seed, header, ...sizes, [Symbol.dispose]: () => file.close() };
   } catch (thrown) {
     file.close();
     throw thrown;
@@ -346,18 +320,10 @@ export function openSegment(
 }
 
 /** The same for a look at the header alone; `sizeBytes` is the length of the file. */
-export function readHead(
-  disk: Disk,
-  directory: string,
-  place: SegmentPlace,
-  expected: GroupIdentity | null,
-): SegmentHead & { readonly sizeBytes: number } {
-  const { file, ...head } = openSegment(disk, directory, place, expected);
-  try {
-    return { ...head, sizeBytes: file.size() };
-  } finally {
-    file.close();
-  }
+export function readHead(home: AnyHome, place: SegmentPlace): SegmentHead & { sizeBytes: number } {
+  using segment = openSegment(home, place);
+  const { file, ...head } = segment;
+  return { ...head, sizeBytes: file.size() };
 }
 
 /** The valid records before `limit` in file order; `bad` gets the places of the bytes that are none. */

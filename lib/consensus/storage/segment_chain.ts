@@ -6,11 +6,12 @@ import {
   parseIndexName,
   parseSegmentName,
   parseSnapshotName,
+  type SegmentPlace,
   SYNC_MARK_FILE,
 } from "./layout.ts";
 import { corrupt } from "./corrupt_file.ts";
-import { readHead, type SegmentHead, type SegmentPlace } from "./segment.ts";
-import type { GroupIdentity } from "./store.ts";
+import { readHead, type SegmentHead } from "./segment.ts";
+import type { LogHome } from "./store.ts";
 import type { SyncMark } from "./sync_mark.ts";
 
 export interface Chain {
@@ -34,16 +35,11 @@ export function listSegments(
  * Reads headers from the newest segment back to the one where the log begins; null where there
  * are no segments. Throws `corrupt` or `unsupported_version`.
  */
-export function findChain(
-  disk: Disk,
-  directory: string,
-  identity: GroupIdentity,
-  names: readonly string[],
-): Chain | null {
-  const leftovers = listSegments(disk, directory, names);
+export function findChain(home: LogHome, names: readonly string[]): Chain | null {
+  const leftovers = listSegments(home.disk, home.directory, names);
   if (leftovers.length === 0) return null;
   const heads = [];
-  do heads.unshift(readHead(disk, directory, leftovers.pop()!, identity)); while (
+  do heads.unshift(readHead(home, leftovers.pop()!)); while (
     !heads[0].header.reset && leftovers.at(-1)?.number === heads[0].header.number - 1
   );
   return { heads, leftovers };

@@ -10,12 +10,12 @@
  */
 
 import { firstPlace } from "../../base/binary_search.ts";
-import { binary, list, record as fields, text, whole } from "../../base/codec.ts";
+import { binary, type Decoded, list, record as fields, text, whole } from "../../base/codec.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { isNewer } from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
-import { decodeMembership, membershipFromWire, membershipToWire } from "../raft/membership.ts";
+import { decodeMembership } from "../raft/membership.ts";
 import {
   type Entry,
   EntryKind,
@@ -26,13 +26,13 @@ import {
   type Term,
   type TermRun,
 } from "../raft/types.ts";
-import { type Disk, withFile } from "./disk.ts";
+import { withFile } from "./disk.ts";
 import { encodeChecked, Magic, readChecked } from "./file_format.ts";
 import { indexName, joinPath } from "./layout.ts";
 import { corrupt } from "./corrupt_file.ts";
 import { checksumSeed, countOf, type StoredRecord } from "./record.ts";
-import type { NewSegment } from "./segment.ts";
-import type { GroupIdentity } from "./store.ts";
+import { membership, type NewSegment } from "./segment.ts";
+import type { GroupIdentity, LogHome } from "./store.ts";
 
 const POINT_SPACING_BYTES = 16 * 1024;
 
@@ -282,21 +282,13 @@ export function membershipOf(entry: Entry): Membership | null {
 }
 
 /** A run as an index file has it. */
-interface StoredRun extends Pick<Run, "term" | "first" | "last" | "end"> {
-  readonly points: Uint8Array;
-  readonly memberships: readonly IndexedMembership[];
-}
-
-const runCodec = fields<StoredRun>({
+const runCodec = fields({
   term: whole,
   first: whole,
   last: whole,
   end: whole,
   points: binary,
-  memberships: list(fields<IndexedMembership>({
-    index: whole,
-    membership: { encode: membershipToWire, decode: membershipFromWire },
-  })),
+  memberships: list(fields({ index: whole, membership })),
 });
 
 /** Content of an index file: it takes the place of reading a closed segment. */
@@ -330,8 +322,7 @@ export function encodeIndexFile(
  * a failure of this write.
  */
 export function writeIndexFile(
-  disk: Disk,
-  directory: string,
+  { disk, directory }: LogHome,
   segment: number,
   bytes: Uint8Array,
   logger: Logger,
@@ -346,13 +337,8 @@ export function writeIndexFile(
 }
 
 /** Runs of a closed segment from its index file; null where that is missing or wrong. */
-export function readIndexFile(
-  disk: Disk,
-  directory: string,
-  identity: GroupIdentity,
-  number: number,
-  bytes: number,
-): Run[] | null {
+export function readIndexFile(home: LogHome, number: number, bytes: number): Run[] | null {
+  const { disk, directory, identity } = home;
   const path = joinPath(directory, indexName(number));
   if (!disk.exists(path)) return null;
   try {
@@ -375,7 +361,7 @@ function packPoints(run: Run): Uint8Array {
   return bytes;
 }
 
-function unpackRun(segment: number, item: StoredRun): Run {
+function unpackRun(segment: number, item: Decoded<typeof runCodec>): Run {
   const run = new Run(segment, item.term, item.first);
   run.last = item.last;
   run.end = item.end;

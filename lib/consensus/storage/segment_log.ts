@@ -16,10 +16,11 @@
 import { assert } from "../../base/assert.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { type Logger, silentLogger } from "../../base/logger.ts";
+import { NO_MEMBERS } from "../raft/membership.ts";
 import type { Entry, HardState, Index, Membership, SnapshotMeta, Term } from "../raft/types.ts";
-import { type Disk, isDiskFull } from "./disk.ts";
+import { type Disk, fits, isDiskFull } from "./disk.ts";
 import { GroupCommit } from "./group_commit.ts";
-import { indexName, joinPath, segmentName } from "./layout.ts";
+import { indexName, joinPath, segmentPath } from "./layout.ts";
 import { RECORD_HEADER_BYTES, RecordKind, RecordWriter } from "./record.ts";
 import { type RecoveredLog, recoverLog } from "./recovery.ts";
 import { Reserve } from "./reserve.ts";
@@ -39,10 +40,10 @@ import { SyncMarkFile } from "./sync_mark.ts";
 import type {
   Damage,
   GroupIdentity,
+  LogHome,
   LogStore,
   OpenOptions,
   RecoveredState,
-  SegmentStart,
   SnapshotReader,
   SnapshotWriter,
 } from "./store.ts";
@@ -56,10 +57,11 @@ export interface SegmentLogOptions extends OpenOptions {
  * on files of a newer trilog, `disk_full` or `disk_failed`.
  */
 export function openSegmentLog(disk: Disk, options: SegmentLogOptions): LogStore {
-  const { logger = silentLogger } = options;
-  const reserve = new Reserve(disk, options.directory, options.spareBytes);
-  const recovered = reserve.use(() => recoverLog(disk, options, logger));
-  return new SegmentLog(disk, options, logger, reserve, recovered);
+  const { directory, identity, bootstrap, segmentBytes, logger = silentLogger } = options;
+  const home = { disk, directory, identity };
+  const reserve = new Reserve(disk, directory, options.spareBytes);
+  const recovered = reserve.use(() => recoverLog(home, bootstrap ?? NO_MEMBERS, logger));
+  return new SegmentLog(home, segmentBytes, logger, reserve, recovered);
 }
 
 /** Shared by all logs of the process: a write begins and ends within one call. */
@@ -79,7 +81,9 @@ class SegmentLog implements LogStore {
   readonly identity: GroupIdentity;
   readonly recovered: RecoveredState;
   readonly segmentSize: SegmentSize;
-  private readonly age = new SegmentAge(() => this.readFirstStamp());
+  rollAfterMs = 0;
+  /** Stamp of the first entry of the active segment; null where it has none. */
+  private firstStampMs: number | null | "unread" = "unread";
   private readonly snapshotFiles: SnapshotFiles;
   private readonly commit = new GroupCommit(() => this.flush());
   private readonly index: LogIndex;
@@ -89,28 +93,28 @@ class SegmentLog implements LogStore {
   private segments: SegmentFile[];
   private hardState: HardState;
   private active: Active;
-  private readonly starts: SegmentStarts;
+  private starts: { readonly number: number; readonly first: Index; bytes: number }[] = [];
+  /** State of the index that `starts` was listed from. */
+  private startsAsOf = -1;
 
   constructor(
-    private readonly disk: Disk,
-    private readonly options: SegmentLogOptions,
+    private readonly home: LogHome,
+    segmentBytes: number,
     private readonly logger: Logger,
     private readonly reserve: Reserve,
     recovered: RecoveredLog,
   ) {
-    this.identity = options.identity;
+    this.identity = home.identity;
     this.index = recovered.index;
-    this.starts = new SegmentStarts(this.index);
     this.segments = recovered.segments;
     this.hardState = recovered.hardState;
     const listed = this.segments[this.segments.length - 1];
     const { active: segment, records } = recovered;
     this.active = { segment, listed, synced: listed.bytes, records };
-    this.segmentSize = new SegmentSize(disk, options.segmentBytes, this.bytes());
-    const { directory, identity } = options;
-    this.syncMark = new SyncMarkFile(disk, directory, identity);
-    this.files = new SegmentFiles(disk, directory, identity);
-    this.snapshotFiles = new SnapshotFiles(disk, directory, identity, recovered.snapshots);
+    this.segmentSize = new SegmentSize(home.disk, segmentBytes, this.bytes());
+    this.syncMark = new SyncMarkFile(home);
+    this.files = new SegmentFiles(home);
+    this.snapshotFiles = new SnapshotFiles(home, recovered.snapshots);
     const { index, hardState } = recovered;
     this.recovered = {
       hardState,
@@ -123,14 +127,6 @@ class SegmentLog implements LogStore {
     };
     this.reserve.tryRestore();
     this.mark();
-  }
-
-  get rollAfterMs(): number {
-    return this.age.rollAfterMs;
-  }
-
-  set rollAfterMs(spanMs: number) {
-    this.age.rollAfterMs = spanMs;
   }
 
   firstIndex(): Index {
@@ -155,9 +151,9 @@ class SegmentLog implements LogStore {
       if (!isSmall) {
         this.reserve.restore();
         this.rollIfFull();
-        this.rollIfOld(entries[from].timeMs);
+        this.rollIfOld(entries[from]);
       }
-      const to = this.age.endOfPart(entries, from);
+      const to = this.endOfPart(entries, from);
       const part = [entries.slice(from, to), memberships.slice(from, to)] as const;
       this.appendPart(from === 0 ? hardState : null, ...part);
       from = to;
@@ -182,7 +178,7 @@ class SegmentLog implements LogStore {
     if (count === 0) return;
     this.write(maySpendReserve(entries), count);
     if (hardState !== null) this.hardState = hardState;
-    this.age.appended(entries);
+    if (entries.length > 0) this.firstStampMs ??= entries[0].timeMs;
     const { number } = segment.header;
     let position = entriesAt;
     for (let at = 0; at < entries.length; at += 1) {
@@ -225,21 +221,26 @@ class SegmentLog implements LogStore {
     this.reserve.use(() => this.startSegment(null), false);
   }
 
-  private rollIfOld(timeMs: number): void {
-    if (!this.age.isOver(timeMs)) return;
-    try {
-      this.startSegment(null);
-    } catch (thrown) {
-      // Dropping by age is worth no refusal of entries.
-      if (!isDiskFull(thrown)) throw thrown;
-    }
+  private rollIfOld({ timeMs }: Entry): void {
+    if (this.rollAfterMs === 0 || timeMs - (this.firstStamp() ?? timeMs) < this.rollAfterMs) return;
+    // Dropping by age is worth no refusal of entries.
+    fits(() => this.startSegment(null));
   }
 
-  /** Stamp of the active segment's first entry; null where it has none. */
-  private readFirstStamp(): number | null {
+  /** End of the entries from `from` on whose stamps let them share the active segment. */
+  private endOfPart(entries: readonly Entry[], from: number): number {
+    if (this.rollAfterMs === 0 || entries.length === 0) return entries.length;
+    const firstMs = this.firstStamp() ?? entries[from].timeMs;
+    let end = from + 1;
+    while (end < entries.length && entries[end].timeMs - firstMs < this.rollAfterMs) end += 1;
+    return end;
+  }
+
+  private firstStamp(): number | null {
+    if (this.firstStampMs !== "unread") return this.firstStampMs;
     const newest = this.segmentStarts().at(-1);
-    const holdsEntries = newest !== undefined && newest.number === this.active.listed.number;
-    return holdsEntries ? this.read(newest.first, 0)[0].timeMs : null;
+    const holdsEntries = newest?.number === this.active.listed.number;
+    return this.firstStampMs = holdsEntries ? this.read(newest.first, 0)[0].timeMs : null;
   }
 
   /**
@@ -249,7 +250,7 @@ class SegmentLog implements LogStore {
   private startSegment(
     reset: { readonly base: SnapshotMeta; readonly hardState: HardState } | null,
   ): void {
-    const { segment, listed } = this.active;
+    const { segment, listed, records } = this.active;
     this.orPoison(() => segment.file.syncNow());
     this.active.synced = listed.bytes;
     const base = reset?.base;
@@ -263,27 +264,19 @@ class SegmentLog implements LogStore {
       reset: reset !== null,
       hardState: reset?.hardState ?? this.hardState,
     });
-    const created = this.orPoison(() => createSegment(this.disk, this.options.directory, header));
-    if (reset === null) this.closeActive();
-    else segment.file.close();
+    const created = this.orPoison(() => createSegment(this.home, header));
+    segment.file.close();
+    if (reset === null) {
+      const content = encodeIndexFile(this.identity, { ...listed, records }, this.index);
+      writeIndexFile(this.home, listed.number, content, this.logger);
+    }
     const { header: { number, first }, initialBytes: bytes } = created;
     const next: SegmentFile = { number, first, bytes };
     this.segments.push(next);
     this.segmentSize.measure(this.bytes());
     this.active = { segment: created, listed: next, synced: next.bytes, records: 1 };
-    this.age.begin();
+    this.firstStampMs = null;
     this.mark();
-  }
-
-  private closeActive(): void {
-    const { segment, listed, records } = this.active;
-    segment.file.close();
-    const { number, bytes } = listed;
-    this.writeIndex(number, encodeIndexFile(this.identity, { number, bytes, records }, this.index));
-  }
-
-  private writeIndex(number: number, content: Uint8Array): void {
-    writeIndexFile(this.disk, this.options.directory, number, content, this.logger);
   }
 
   sync(): Promise<void> {
@@ -308,10 +301,6 @@ class SegmentLog implements LogStore {
     this.markIfFar();
   }
 
-  syncInFlight(): boolean {
-    return this.commit.inFlight();
-  }
-
   read(from: Index, maxBytes: number): Entry[] {
     this.commit.check();
     return this.files.read(this.index, this.segments, from, maxBytes, this.active.segment);
@@ -333,7 +322,8 @@ class SegmentLog implements LogStore {
     const oldest = this.segments[0].number;
     if (segment < oldest) return null;
     const next = this.segments[segment - oldest + 1];
-    const writeIndex = (content: Uint8Array) => this.writeIndex(segment, content);
+    const writeIndex = (bytes: Uint8Array) =>
+      writeIndexFile(this.home, segment, bytes, this.logger);
     return this.orPoison(() => this.repairOf(segment).mend(damage, entries, next, writeIndex));
   }
 
@@ -342,13 +332,27 @@ class SegmentLog implements LogStore {
     this.files.forget(number);
     if (this.repair?.isOf(number)) return this.repair;
     this.repair?.close();
-    const { disk, options: { directory }, identity, index, segments } = this;
-    const listed = segments[number - segments[0].number];
-    return this.repair = new SegmentRepair(disk, directory, identity, index, listed);
+    const listed = this.segments[number - this.segments[0].number];
+    return this.repair = new SegmentRepair(this.home, this.index, listed);
   }
 
+  /**
+   * A replica asks at every turn, and a long log has thousands of segments: the list is kept while
+   * the log's runs stay as they are.
+   */
   segmentStarts() {
-    return this.starts.list(this.segments, this.active.listed);
+    const { segments, index, active: { listed } } = this;
+    if (this.startsAsOf !== index.changes) {
+      this.startsAsOf = index.changes;
+      this.starts = [];
+      for (const { segment: number, first } of index.runs) {
+        if (this.starts.at(-1)?.number === number) continue;
+        this.starts.push({ number, first, bytes: segments[number - segments[0].number].bytes });
+      }
+    }
+    const newest = this.starts[this.starts.length - 1];
+    if (newest?.number === listed.number) newest.bytes = listed.bytes;
+    return this.starts;
   }
 
   bytes(): number {
@@ -366,14 +370,14 @@ class SegmentLog implements LogStore {
 
   dropSegment(): boolean {
     this.commit.check();
-    const [{ number, first }] = this.segments;
+    const [{ number }] = this.segments;
     const base = this.index.base?.last.index ?? 0;
     const needed = number === this.active.listed.number || this.index.holdsAbove(number, base);
     if (needed) {
       this.reserve.tryRestore();
       return false;
     }
-    this.orPoison(() => this.removeSegment(number, first));
+    this.orPoison(() => this.removeSegment(this.segments[0]));
     this.segments = this.segments.slice(1);
     return true;
   }
@@ -409,33 +413,29 @@ class SegmentLog implements LogStore {
    * segments that go have what it needs: a crash in between costs scans.
    */
   private writeMakingRoom(base: SnapshotMeta, records: number): void {
-    try {
-      this.write(true, records);
-    } catch (thrown) {
-      if (!isDiskFull(thrown)) throw thrown;
-      this.orPoison(() => {
-        for (const { number } of this.segments) {
-          if (this.index.holdsAbove(number, base.last.index)) break;
-          if (number === this.active.listed.number) break;
-          this.disk.remove(joinPath(this.options.directory, indexName(number)));
-        }
-      });
-      this.write(true, records);
-    }
+    if (fits(() => this.write(true, records))) return;
+    this.orPoison(() => {
+      for (const { number } of this.segments) {
+        if (this.index.holdsAbove(number, base.last.index)) break;
+        if (number === this.active.listed.number) break;
+        this.home.disk.remove(joinPath(this.home.directory, indexName(number)));
+      }
+    });
+    this.write(true, records);
   }
 
   /** Not synced: a file that returns lies below a gap or below the base, and goes again. */
-  private removeSegment(number: number, first: Index): void {
-    const { directory } = this.options;
+  private removeSegment({ number, first }: SegmentFile): void {
+    const { disk, directory } = this.home;
     this.files.forget(number);
     if (this.repair?.listed.number === number) this.repair.close();
-    this.disk.remove(joinPath(directory, segmentName(number, first)));
-    this.disk.remove(joinPath(directory, indexName(number)));
+    disk.remove(segmentPath(directory, { number, first }));
+    disk.remove(joinPath(directory, indexName(number)));
     this.index.replaceRuns(number, []);
   }
 
   snapshots(): readonly SnapshotMeta[] {
-    return this.snapshotFiles.list();
+    return this.snapshotFiles.metas;
   }
 
   beginSnapshot(meta: SnapshotMeta): SnapshotWriter {
@@ -448,8 +448,8 @@ class SegmentLog implements LogStore {
   }
 
   removeSnapshot(index: Index): void {
-    assert(index !== this.index.base?.last.index, "the snapshot is the base of the log");
-    this.snapshotFiles.remove(index);
+    const free = this.retireSnapshot(index);
+    while (free());
   }
 
   retireSnapshot(index: Index): () => boolean {
@@ -497,85 +497,4 @@ function checkEntries(entries: readonly Entry[], base: Index, last: Index): void
 /** No-ops are what a new leader must commit before it serves: they come with its election. */
 function maySpendReserve(entries: readonly Entry[]): boolean {
   return entries.every(({ data }) => data.length === 0);
-}
-
-/** When a segment ends for the sake of its age, so that entries can be dropped by theirs. */
-class SegmentAge {
-  /** See `LogStore.rollAfterMs`. */
-  rollAfterMs = 0;
-  /** Stamp of the first entry of the segment that is written; null where it has none. */
-  private firstStampMs: number | null | "unread" = "unread";
-
-  /** `readFirst` reads that stamp from the log. */
-  constructor(private readonly readFirst: () => number | null) {}
-
-  /** A segment without entries is written from now on. */
-  begin(): void {
-    this.firstStampMs = null;
-  }
-
-  appended(entries: readonly Entry[]): void {
-    if (entries.length > 0) this.firstStampMs ??= entries[0].timeMs;
-  }
-
-  /** Whether the first entry of the segment is too old to share it with one of `timeMs`. */
-  isOver(timeMs: number): boolean {
-    const firstMs = this.firstMs();
-    return firstMs !== null && this.isApart(firstMs, timeMs);
-  }
-
-  /** End of the entries from `from` on that go into the segment together. */
-  endOfPart(entries: readonly Entry[], from: number): number {
-    if (this.rollAfterMs === 0 || entries.length === 0) return entries.length;
-    const firstMs = this.firstMs() ?? entries[from].timeMs;
-    for (let at = from + 1; at < entries.length; at += 1) {
-      if (this.isApart(firstMs, entries[at].timeMs)) return at;
-    }
-    return entries.length;
-  }
-
-  private firstMs(): number | null {
-    if (this.rollAfterMs === 0) return null;
-    if (this.firstStampMs === "unread") this.firstStampMs = this.readFirst();
-    return this.firstStampMs;
-  }
-
-  private isApart(firstMs: number, timeMs: number): boolean {
-    return this.rollAfterMs > 0 && timeMs - firstMs >= this.rollAfterMs;
-  }
-}
-
-interface NumberedStart extends SegmentStart {
-  readonly number: number;
-  bytes: number;
-}
-
-/**
- * Where the segments of a log begin. A replica asks at every turn, and a long log has thousands of
- * segments: the list is kept while the log's runs stay as they are.
- */
-class SegmentStarts {
-  private starts: NumberedStart[] = [];
-  /** State of the index that `starts` was listed from. */
-  private asOf = -1;
-
-  constructor(private readonly index: LogIndex) {}
-
-  /** `segments` are numbered without gaps; `active`, the last one, grows. */
-  list(segments: readonly SegmentFile[], active: SegmentFile): readonly NumberedStart[] {
-    if (this.asOf !== this.index.changes) this.listAnew(segments);
-    const newest = this.starts[this.starts.length - 1];
-    if (newest !== undefined && newest.number === active.number) newest.bytes = active.bytes;
-    return this.starts;
-  }
-
-  private listAnew(segments: readonly SegmentFile[]): void {
-    this.starts = [];
-    this.asOf = this.index.changes;
-    for (const { segment, first } of this.index.runs) {
-      if (this.starts[this.starts.length - 1]?.number === segment) continue;
-      const { bytes } = segments[segment - segments[0].number];
-      this.starts.push({ number: segment, first, bytes });
-    }
-  }
 }

@@ -2,12 +2,11 @@
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { type Entry, EntryKind, type Index } from "../raft/types.ts";
-import type { Disk } from "./disk.ts";
 import { corrupt, CorruptFileError } from "./corrupt_file.ts";
 import { countOf, RecordKind, RecordReader, type StoredRecord } from "./record.ts";
 import { openSegment, type Segment, type SegmentFile } from "./segment.ts";
 import type { LogIndex, Run } from "./segment_index.ts";
-import type { GroupIdentity } from "./store.ts";
+import type { LogHome } from "./store.ts";
 
 const OPEN_FILES = 4;
 const LEAST_WINDOW_BYTES = 16 * 1024;
@@ -72,11 +71,7 @@ export class SegmentFiles {
   /** Closed segments that are open for reading, least recently used first. */
   private readonly open = new Map<number, Segment>();
 
-  constructor(
-    private readonly disk: Disk,
-    private readonly directory: string,
-    private readonly identity: GroupIdentity,
-  ) {}
+  constructor(private readonly home: LogHome) {}
 
   /** See `LogStore.read`; `segments` are numbered without gaps, `active` is the last, if it is open. */
   read(
@@ -87,34 +82,17 @@ export class SegmentFiles {
     active?: Segment,
   ): Entry[] {
     const gathering: Gathering = { entries: [], bytes: 0, maxBytes };
-    let run = index.runOf(from);
-    let next = from;
-    while (run !== null) {
-      const { segment: number } = run;
-      const segment = () =>
-        number === active?.header.number
-          ? active
-          : this.segment(segments[number - segments[0].number]);
-      if (!this.readRunAsFarAsPossible(segment, run, next, gathering)) break;
-      next = run.last + 1;
-      run = index.runOf(next);
+    try {
+      for (let run = index.runOf(from); run !== null; run = index.runOf(run.last + 1)) {
+        const listed = segments[run.segment - segments[0].number];
+        const segment = run.segment === active?.header.number ? active : this.segment(listed);
+        if (!this.readRun(segment, run, Math.max(from, run.first), gathering)) break;
+      }
+    } catch (thrown) {
+      // What comes before damaged bytes is served; a read that begins at them throws.
+      if (!(thrown instanceof CorruptFileError) || gathering.entries.length === 0) throw thrown;
     }
     return gathering.entries;
-  }
-
-  /** What comes before damaged bytes is served; a read that begins at them throws. */
-  private readRunAsFarAsPossible(
-    segment: () => Segment,
-    run: Run,
-    from: Index,
-    gathering: Gathering,
-  ): boolean {
-    try {
-      return this.readRun(segment(), run, from, gathering);
-    } catch (thrown) {
-      if (!(thrown instanceof CorruptFileError) || gathering.entries.length === 0) throw thrown;
-      return false;
-    }
   }
 
   /** Gathers entries of one run; false when the read has enough. */
@@ -152,15 +130,10 @@ export class SegmentFiles {
     return true;
   }
 
-  private segment({ number, first }: SegmentFile): Segment {
-    const known = this.open.get(number);
-    if (known !== undefined) {
-      this.open.delete(number);
-      this.open.set(number, known);
-      return known;
-    }
-    const { disk, directory, identity } = this;
-    const segment = openSegment(disk, directory, { number, first }, identity);
+  private segment(listed: SegmentFile): Segment {
+    const { number } = listed;
+    const segment = this.open.get(number) ?? openSegment(this.home, listed);
+    this.open.delete(number);
     this.open.set(number, segment);
     if (this.open.size > OPEN_FILES) this.forget(this.open.keys().next().value!);
     return segment;

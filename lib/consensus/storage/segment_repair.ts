@@ -13,7 +13,6 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Entry, Index } from "../raft/types.ts";
-import type { Disk } from "./disk.ts";
 import { finish } from "./file_format.ts";
 import { countOf, emptiedRecord, type RecordFields, RecordKind } from "./record.ts";
 import {
@@ -24,7 +23,7 @@ import {
   type SegmentFile,
 } from "./segment.ts";
 import { encodeIndexFile, LogIndex } from "./segment_index.ts";
-import type { Damage, GroupIdentity } from "./store.ts";
+import type { Damage, LogHome } from "./store.ts";
 
 /** Ends a copy that has met entries which nobody has given yet. */
 class MoreDamage extends Error {
@@ -44,9 +43,7 @@ export class SegmentRepair {
   private copy: Generator<void, Uint8Array | null, void> | null = null;
 
   constructor(
-    private readonly disk: Disk,
-    private readonly directory: string,
-    private readonly identity: GroupIdentity,
+    private readonly home: LogHome,
     private readonly index: LogIndex,
     readonly listed: SegmentFile,
   ) {
@@ -66,12 +63,8 @@ export class SegmentRepair {
 
   /** The first damage; null where there is none. */
   find(): Damage | null {
-    const old = this.open();
-    try {
-      return finish(this.walk(old, []));
-    } finally {
-      old.file.close();
-    }
+    using old = openSegment(this.home, this.listed);
+    return finish(this.walk(old, []));
   }
 
   /** Drops an unfinished copy. */
@@ -109,33 +102,22 @@ export class SegmentRepair {
 
   /** `closedAt`: where the log ended when the segment was closed. */
   private *rewrite(given: readonly Entry[], closedAt: Index): Generator<void, Uint8Array, void> {
-    const { disk, directory, listed } = this;
+    const { home, listed } = this;
     const { number } = listed;
-    const old = this.open();
-    try {
-      // To find that out by writing would take the last room from all other logs, again and again.
-      if ((disk.freeBytes() ?? Infinity) < listed.bytes) {
-        throw new TrilogError("disk_full", `Cannot repair ${old.path}: no space left for a copy`);
-      }
-      const written = new LogIndex(listed.first - 1, null, old.header.baseMembership, 0);
-      const content = this.content(old, given, closedAt);
-      let records = 1;
-      listed.bytes = yield* rewriteSegment(
-        disk,
-        directory,
-        old,
-        listed.bytes,
-        content,
-        (record) => {
-          written.addRecord(number, record, old.path);
-          records += 1;
-        },
-      );
-      this.index.replaceRuns(number, written.runs.filter(({ term }) => term !== 0));
-      return encodeIndexFile(this.identity, { number, bytes: listed.bytes, records }, written);
-    } finally {
-      old.file.close();
+    using old = openSegment(home, listed);
+    // To find that out by writing would take the last room from all other logs, again and again.
+    if ((home.disk.freeBytes() ?? Infinity) < listed.bytes) {
+      throw new TrilogError("disk_full", `Cannot repair ${old.path}: no space left for a copy`);
     }
+    const written = new LogIndex(listed.first - 1, null, old.header.baseMembership, 0);
+    const content = this.content(old, given, closedAt);
+    let records = 1;
+    listed.bytes = yield* rewriteSegment(home, old, listed.bytes, content, (record) => {
+      written.addRecord(number, record, old.path);
+      records += 1;
+    });
+    this.index.replaceRuns(number, written.runs.filter(({ term }) => term !== 0));
+    return encodeIndexFile(home.identity, { number, bytes: listed.bytes, records }, written);
   }
 
   private *content(
@@ -175,10 +157,6 @@ export class SegmentRepair {
     }
     yield* givenBefore(last + 1);
     return first > last && isSound ? null : { segment, first, last, given };
-  }
-
-  private open(): Segment {
-    return openSegment(this.disk, this.directory, this.listed, this.identity);
   }
 }
 

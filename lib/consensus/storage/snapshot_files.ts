@@ -6,10 +6,10 @@
  */
 
 import type { Index, LogId, SnapshotMeta } from "../raft/types.ts";
-import { type Disk, withFile } from "./disk.ts";
+import { withFile } from "./disk.ts";
 import { joinPath, snapshotName, TEMPORARY_SUFFIX } from "./layout.ts";
 import { openSnapshotFile, sameId, SnapshotFileWriter, snapshotSeed } from "./snapshot_format.ts";
-import type { GroupIdentity, SnapshotReader, SnapshotWriter } from "./store.ts";
+import type { LogHome, SnapshotReader, SnapshotWriter } from "./store.ts";
 
 /** To free this much takes some milliseconds. */
 const CUT_BYTES = 16 * 1024 * 1024;
@@ -17,17 +17,8 @@ const CUT_BYTES = 16 * 1024 * 1024;
 export class SnapshotFiles {
   private writers = 0;
 
-  constructor(
-    private readonly disk: Disk,
-    private readonly directory: string,
-    private readonly identity: GroupIdentity,
-    /** Ascending by index. */
-    private metas: readonly SnapshotMeta[],
-  ) {}
-
-  list(): readonly SnapshotMeta[] {
-    return this.metas;
-  }
+  /** `metas`: ascending by index. */
+  constructor(private readonly home: LogHome, public metas: readonly SnapshotMeta[]) {}
 
   has(last: LogId): boolean {
     return this.metas.some((meta) => sameId(meta.last, last));
@@ -35,13 +26,7 @@ export class SnapshotFiles {
 
   open(index: Index): SnapshotReader | null {
     const meta = this.metas.find((item) => item.last.index === index);
-    if (meta === undefined) return null;
-    return openSnapshotFile(this.disk, this.directory, this.identity, meta.last);
-  }
-
-  remove(index: Index): void {
-    const free = this.retire(index);
-    while (free());
+    return meta === undefined ? null : openSnapshotFile(this.home, meta.last);
   }
 
   /**
@@ -52,9 +37,9 @@ export class SnapshotFiles {
     const gone = this.metas.filter((meta) => meta.last.index === index);
     this.metas = this.metas.filter((meta) => meta.last.index !== index);
     const paths = gone.map(({ last }) => {
-      const path = joinPath(this.directory, snapshotName(last));
+      const path = joinPath(this.home.directory, snapshotName(last));
       const retired = path + TEMPORARY_SUFFIX;
-      this.disk.rename(path, retired);
+      this.home.disk.rename(path, retired);
       return retired;
     });
     return () => {
@@ -67,25 +52,23 @@ export class SnapshotFiles {
 
   /** Frees the last part of a file; false: that was all of it, and the file is gone. */
   private cut(path: string): boolean {
-    const left = withFile(this.disk, path, "write", (file) => {
+    const left = withFile(this.home.disk, path, "write", (file) => {
       const left = file.size() - CUT_BYTES;
       if (left > 0) file.truncate(left);
       return left;
     });
-    if (left <= 0) this.disk.remove(path);
+    if (left <= 0) this.home.disk.remove(path);
     return left > 0;
   }
 
   begin(meta: SnapshotMeta): SnapshotWriter {
     this.writers += 1;
-    const temporary = joinPath(
-      this.directory,
-      `${snapshotName(meta.last)}.${this.writers}${TEMPORARY_SUFFIX}`,
-    );
-    const seed = snapshotSeed(this.identity, meta.last);
-    return new SnapshotFileWriter(this.disk, temporary, seed, meta, () => {
-      this.disk.rename(temporary, joinPath(this.directory, snapshotName(meta.last)));
-      this.disk.syncDirectory(this.directory);
+    const { disk, directory, identity } = this.home;
+    const path = joinPath(directory, snapshotName(meta.last));
+    const temporary = `${path}.${this.writers}${TEMPORARY_SUFFIX}`;
+    return new SnapshotFileWriter(disk, temporary, snapshotSeed(identity, meta.last), meta, () => {
+      disk.rename(temporary, path);
+      disk.syncDirectory(directory);
       this.metas = [...this.metas.filter((item) => !sameId(item.last, meta.last)), meta]
         .sort((left, right) => left.last.index - right.last.index);
     });

@@ -21,7 +21,7 @@ import { checkPreamble, encodeChecked, Magic, PREAMBLE_BYTES } from "./file_form
 import { corrupt, readOrCorrupt } from "./corrupt_file.ts";
 import { checksumSeed, getUint64, setUint64 } from "./record.ts";
 import { snapshotMeta } from "./segment.ts";
-import type { GroupIdentity, SnapshotReader, SnapshotWriter } from "./store.ts";
+import type { GroupIdentity, LogHome, SnapshotReader, SnapshotWriter } from "./store.ts";
 
 export const BLOCK_BYTES = 64 * 1024;
 const STORED_BLOCK_BYTES = BLOCK_BYTES + 4;
@@ -43,16 +43,11 @@ export function sameId(left: LogId, right: LogId): boolean {
 }
 
 /** Opens a stored snapshot; throws `corrupt` where its start or end is not what was written. */
-export function openSnapshotFile(
-  disk: Disk,
-  directory: string,
-  identity: GroupIdentity,
-  last: LogId,
-): SnapshotReader {
-  const path = joinPath(directory, snapshotName(last));
-  const file = disk.open(path, "read");
+export function openSnapshotFile(home: LogHome, last: LogId): SnapshotReader {
+  const path = joinPath(home.directory, snapshotName(last));
+  const file = home.disk.open(path, "read");
   try {
-    return new SnapshotFileReader(file, path, snapshotSeed(identity, last), last);
+    return new SnapshotFileReader(file, path, snapshotSeed(home.identity, last), last);
   } catch (thrown) {
     file.close();
     throw thrown;
@@ -145,19 +140,13 @@ class SnapshotFileReader implements SnapshotReader {
 /** The block of a writer that has ended, for the next one: most states are far smaller. */
 let spareBlock: Uint8Array | null = null;
 
-function takeBlock(): Uint8Array {
-  const block = spareBlock ?? new Uint8Array(STORED_BLOCK_BYTES);
-  spareBlock = null;
-  return block;
-}
-
 export class SnapshotFileWriter implements SnapshotWriter {
   private readonly file: DiskFile;
   private position: number;
-  private readonly block = takeBlock();
+  private readonly block = spareBlock ?? new Uint8Array(STORED_BLOCK_BYTES);
   private filled = 0;
   private blocks = 0;
-  private written = 0;
+  size = 0;
   private state: "open" | "ended" | "checked" | "closed" = "open";
   private readBack: SnapshotReader | null = null;
   private checked = 0;
@@ -170,15 +159,12 @@ export class SnapshotFileWriter implements SnapshotWriter {
     /** Gives the finished file its name. */
     private readonly name: () => void,
   ) {
+    spareBlock = null;
     disk.remove(path);
     this.file = disk.open(path, "create");
     const start = encodeChecked(Magic.snapshot, seed, pack(snapshotMeta.encode(meta)));
     this.position = start.length;
     this.guard(() => this.file.writeAt(0, start));
-  }
-
-  get size(): number {
-    return this.written;
   }
 
   write(part: Uint8Array): void {
@@ -191,13 +177,13 @@ export class SnapshotFileWriter implements SnapshotWriter {
       taken += count;
       if (this.filled === BLOCK_BYTES) this.guard(() => this.flush());
     }
-    this.written += part.length;
+    this.size += part.length;
   }
 
   end(): void {
     assert(this.state === "open", "a snapshot is ended once");
     if (this.filled > 0) this.guard(() => this.flush());
-    setUint64(viewOf(this.block), 0, this.written);
+    setUint64(viewOf(this.block), 0, this.size);
     this.filled = 8;
     this.guard(() => this.flush());
     this.state = "ended";
@@ -213,12 +199,12 @@ export class SnapshotFileWriter implements SnapshotWriter {
     return this.guard(() => {
       this.readBack ??= new SnapshotFileReader(this.file, this.path, this.seed, this.meta.last);
       const { size } = this.readBack;
-      if (size !== this.written) {
-        const state = `it holds ${size} bytes of state, ${this.written} were written`;
+      if (size !== this.size) {
+        const state = `it holds ${size} bytes of state, ${this.size} were written`;
         throw corrupt(this.path, 0, state);
       }
       this.checked += this.readBack.read(this.checked, PART_BYTES).length;
-      if (this.checked < this.written) return false;
+      if (this.checked < this.size) return false;
       this.state = "checked";
       return true;
     });

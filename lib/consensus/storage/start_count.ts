@@ -17,7 +17,13 @@ import { utf8, viewOf } from "../../base/bytes.ts";
 import { type Disk, fits, withFile } from "./disk.ts";
 import { encodeChecked, Magic, readChecked } from "./file_format.ts";
 import { STARTS_FILE } from "./layout.ts";
-import { getUint64, setUint64 } from "./record.ts";
+import { getUint64, packUint64s } from "./record.ts";
+
+/** One start of a replica's data directory. */
+export interface Start {
+  readonly replicaId: string;
+  readonly startCounter: number;
+}
 
 /** The counter in the file; 0 where there is none for this replica. Throws `corrupt`. */
 export function readStartCount(disk: Disk, replicaId: string): number {
@@ -26,21 +32,24 @@ export function readStartCount(disk: Disk, replicaId: string): number {
   return getUint64(view, 8) === crc32(utf8(replicaId)) ? getUint64(view, 0) : 0;
 }
 
+/** The last start, by the greater of the two counters. Throws `corrupt`. */
+export function lastStart(disk: Disk, { replicaId, startCounter }: Start): Start {
+  return { replicaId, startCounter: Math.max(startCounter, readStartCount(disk, replicaId)) };
+}
+
 /** Makes the file if it is missing and there is room for it. */
-export function reserveStartCount(disk: Disk, replicaId: string, counter: number): void {
+export function reserveStartCount(disk: Disk, start: Start): void {
   if (disk.exists(STARTS_FILE)) return;
   const isMade = fits(() => {
-    writeStartCount(disk, replicaId, counter);
+    writeStartCount(disk, start);
     disk.syncDirectory("");
   });
   if (!isMade) disk.remove(STARTS_FILE);
 }
 
 /** Stores the counter durably in the file; where that is there, it needs no room. */
-export function writeStartCount(disk: Disk, replicaId: string, counter: number): void {
-  const payload = new Uint8Array(16);
-  setUint64(viewOf(payload), 0, counter);
-  setUint64(viewOf(payload), 8, crc32(utf8(replicaId)));
+export function writeStartCount(disk: Disk, { replicaId, startCounter }: Start): void {
+  const payload = packUint64s(startCounter, crc32(utf8(replicaId)));
   withFile(disk, STARTS_FILE, "either", (file) => {
     file.writeAt(0, encodeChecked(Magic.starts, 0, payload));
     file.syncNow();

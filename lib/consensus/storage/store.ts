@@ -12,6 +12,7 @@ import type {
   SnapshotMeta,
   Term,
 } from "../raft/types.ts";
+import type { Disk } from "./disk.ts";
 
 /** Bytes of a segment that cannot be read, by the live entries that were there. */
 export interface Damage {
@@ -43,6 +44,14 @@ export interface GroupIdentity {
    * format version 1 do not name theirs and are accepted.
    */
   readonly replica?: string | undefined;
+}
+
+/** Where the files of a group are, and whose they must be. */
+export interface LogHome<Identity = GroupIdentity> {
+  readonly disk: Disk;
+  /** Relative to the disk's root. */
+  readonly directory: string;
+  readonly identity: Identity;
 }
 
 /** What a log was opened with. `applied` is left to the replica, which has the machine. */
@@ -90,7 +99,6 @@ export interface LogStore {
   sync(): Promise<void>;
   /** The same at once, for a caller with nothing else to do. Not while a `sync` is in flight. */
   syncNow(): void;
-  syncInFlight(): boolean;
 
   /**
    * Entries from `from` on: at least one, then as many as fit in `maxBytes` of data. Empty when
@@ -193,10 +201,7 @@ export interface SnapshotReader extends Disposable {
 }
 
 /** How a store is made for a new group or found again. */
-export interface OpenOptions {
-  readonly identity: GroupIdentity;
-  /** Directory of the group, relative to the disk's root. */
-  readonly directory: string;
+export interface OpenOptions extends Omit<LogHome, "disk"> {
   /** Membership of a new group; ignored where the directory already holds a log. */
   readonly bootstrap: Membership | null;
   /** A segment is closed when it has grown to this many bytes, at most `limits.segmentBytes`. */

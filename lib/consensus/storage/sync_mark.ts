@@ -14,11 +14,11 @@
  */
 
 import { viewOf } from "../../base/bytes.ts";
-import { type Disk, fits, withFile } from "./disk.ts";
+import { type DiskFile, fits, withFile } from "./disk.ts";
 import { checkedPayload, encodeChecked, Magic, readWhole } from "./file_format.ts";
 import { joinPath, SYNC_MARK_FILE } from "./layout.ts";
-import { checksumSeed, getUint64, setUint64 } from "./record.ts";
-import type { GroupIdentity } from "./store.ts";
+import { checksumSeed, getUint64, packUint64s } from "./record.ts";
+import type { LogHome } from "./store.ts";
 
 const PAYLOAD_BYTES = 16;
 
@@ -29,24 +29,17 @@ export interface SyncMark {
   readonly bytes: number;
 }
 
-function seedOf(identity: GroupIdentity): number {
-  return checksumSeed(identity, SYNC_MARK_FILE);
-}
-
 /**
  * The statement of a group's directory; null where none was ever written, which includes a file
  * that a power loss left without content. Throws `corrupt` or `unsupported_version`.
  */
-export function readSyncMark(
-  disk: Disk,
-  directory: string,
-  identity: GroupIdentity,
-): SyncMark | null {
+export function readSyncMark({ disk, directory, identity }: LogHome): SyncMark | null {
   const path = joinPath(directory, SYNC_MARK_FILE);
   if (!disk.exists(path)) return null;
   const bytes = readWhole(disk, path);
   if (bytes.subarray(0, PAYLOAD_BYTES).every((byte) => byte === 0)) return null;
-  const view = viewOf(checkedPayload(bytes, path, Magic.syncMark, seedOf(identity)));
+  const seed = checksumSeed(identity, SYNC_MARK_FILE);
+  const view = viewOf(checkedPayload(bytes, path, Magic.syncMark, seed));
   return { segment: getUint64(view, 0), bytes: getUint64(view, 8) };
 }
 
@@ -59,13 +52,9 @@ export class SyncMarkFile {
   private readonly path: string;
   private readonly seed: number;
 
-  constructor(
-    private readonly disk: Disk,
-    directory: string,
-    identity: GroupIdentity,
-  ) {
-    this.path = joinPath(directory, SYNC_MARK_FILE);
-    this.seed = seedOf(identity);
+  constructor(private readonly home: LogHome) {
+    this.path = joinPath(home.directory, SYNC_MARK_FILE);
+    this.seed = checksumSeed(home.identity, SYNC_MARK_FILE);
   }
 
   /** Whether so much of `segment` is synced since the last statement that a new one is due. */
@@ -80,20 +69,18 @@ export class SyncMarkFile {
    */
   write(segment: number, bytes: number): void {
     if (segment === this.last.segment && bytes === this.last.bytes) return;
-    const payload = new Uint8Array(PAYLOAD_BYTES);
-    setUint64(viewOf(payload), 0, segment);
-    setUint64(viewOf(payload), 8, bytes);
-    const content = encodeChecked(Magic.syncMark, this.seed, payload);
-    if (!fits(() => withFile(this.disk, this.path, "either", (file) => file.writeAt(0, content)))) {
-      return;
-    }
+    const content = encodeChecked(Magic.syncMark, this.seed, packUint64s(segment, bytes));
+    if (!this.fits((file) => file.writeAt(0, content))) return;
     this.last = { segment, bytes };
     this.unsynced = true;
   }
 
   /** Makes the last statement durable, unless no file can be opened for it. */
   sync(): void {
-    if (!this.unsynced) return;
-    this.unsynced = !fits(() => withFile(this.disk, this.path, "either", (file) => file.syncNow()));
+    if (this.unsynced) this.unsynced = !this.fits((file) => file.syncNow());
+  }
+
+  private fits(change: (file: DiskFile) => void): boolean {
+    return fits(() => withFile(this.home.disk, this.path, "either", change));
   }
 }

@@ -98,17 +98,14 @@ function stateDifference(
     replay(disk, group, { index }, index)
   );
   const known = arePositionsKnown(ours.machine) && arePositionsKnown(theirs.machine);
-  const others = partsOf(theirs.machine, known);
-  for (const part of partsOf(ours.machine, known)) {
-    const other = others.next().value as StatePart | undefined;
-    if (part.name === other?.name && part.value === other.value) continue;
-    const text = (one: StatePart | undefined) =>
-      one === undefined ? "nothing more" : `${one.name}: ${one.value}`;
-    return { what: part.name, left: text(part), right: text(other) };
-  }
-  const more = others.next().value as StatePart | undefined;
-  if (more !== undefined) {
-    return { what: more.name, left: "nothing more", right: `${more.name}: ${more.value}` };
+  const parts = [ours, theirs].map(({ machine }) => partsOf(machine, known));
+  const shown = (part?: StatePart) => part ? `${part.name}: ${part.value}` : "nothing more";
+  for (;;) {
+    const [part, other] = parts.map((each): StatePart | undefined => each.next().value);
+    const what = (part ?? other)?.name;
+    if (what === undefined) break;
+    if (part?.name === other?.name && part?.value === other?.value) continue;
+    return { what, left: shown(part), right: shown(other) };
   }
   if (!known || equalBytes(ours.whole.snapshot(), theirs.whole.snapshot())) return null;
   const text = "what repeated requests are recognised by, or a history";

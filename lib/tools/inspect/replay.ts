@@ -1,12 +1,11 @@
 /** The state that a stored log gives up to an entry or a moment, without a running server. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf } from "../../base/levels.ts";
 import { SessionMachine } from "../../consensus/node/sessions.ts";
+import { AppliedState } from "../../consensus/multiraft/applied_state.ts";
 import type { StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import { restoreState } from "../../consensus/multiraft/state_stream.ts";
-import { decodeMembership } from "../../consensus/raft/membership.ts";
-import { EntryKind, type Index, type Term } from "../../consensus/raft/types.ts";
+import type { Index, SnapshotMeta } from "../../consensus/raft/types.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
 import type { GroupInspection } from "../../consensus/storage/inspect.ts";
 import { openSnapshotFile } from "../../consensus/storage/snapshot_format.ts";
@@ -33,28 +32,16 @@ export interface Replayed {
   readonly machine: ReplayedMachine;
   /** What snapshots hold: the machine, and the memory of sessions where the group has one. */
   readonly whole: StateMachine;
-  /** The last entry that was applied; 0 for none. */
-  readonly index: Index;
-  readonly term: Term;
-  readonly timeMs: number;
+  /** Of the last entry that was applied; its index is 0 for none. */
+  readonly meta: SnapshotMeta;
 }
 
-/** A blank machine for a group, by its name: all others than these three are of a broker. */
-function newMachine(
-  group: string,
-  isHome: boolean,
-): [machine: ReplayedMachine, whole: StateMachine] {
-  if (group === "atm" || group === "kv" || group === MANAGERS_GROUP) {
-    const machine = group === "atm"
-      ? new BankMachine()
-      : group === "kv"
-      ? new KvMachine()
-      : new MetadataMachine();
-    return [machine, new SessionMachine(machine)];
-  }
-  const machine = isHome ? new GroupMachine() : new PartitionMachine();
-  return [machine, machine];
-}
+/** The machines that have sessions, by their groups; all other groups are a broker's. */
+const WITH_SESSIONS = new Map<string, new () => ReplayedMachine>([
+  ["atm", BankMachine],
+  ["kv", KvMachine],
+  [MANAGERS_GROUP, MetadataMachine],
+]);
 
 /**
  * Restores the newest snapshot before the moment and applies the committed entries after it:
@@ -69,10 +56,8 @@ export function replay(
 ): Replayed {
   const { log, identity, snapshots, directory } = group;
   if (log === null || identity === null) {
-    throw new TrilogError(
-      "corrupt",
-      `Cannot replay ${directory}: its log has faults (trilog verify)`,
-    );
+    const message = `Cannot replay ${directory}: its log has faults (trilog verify)`;
+    throw new TrilogError("corrupt", message);
   }
   const isBefore = ({ index, timeMs }: { index: Index; timeMs: number }) =>
     "index" in moment ? index <= moment.index : timeMs <= moment.timeMs;
@@ -85,25 +70,19 @@ export function replay(
     const state = `its log begins at entry ${log.firstIndex}, and no snapshot before that is kept`;
     throw new TrilogError("invalid_argument", `Cannot replay ${identity.group}: ${state}`);
   }
-  const [machine, whole] = newMachine(
-    identity.group,
-    readNotes(disk, directory)?.topic === HOMES_TOPIC,
-  );
-  let last = { index: 0, term: 0, timeMs: 0 };
+  const isHome = readNotes(disk, directory)?.topic === HOMES_TOPIC;
+  const Machine = WITH_SESSIONS.get(identity.group) ?? (isHome ? GroupMachine : PartitionMachine);
+  const machine = new Machine();
+  const whole = WITH_SESSIONS.has(identity.group) ? new SessionMachine(machine) : machine;
   if (start !== undefined) {
-    using reader = openSnapshotFile(disk, directory, identity, start.last);
+    using reader = openSnapshotFile({ disk, directory, identity }, start.last);
     restoreState(whole, reader.parts());
-    last = { ...start.last, timeMs: start.timeMs };
   }
-  let level = levelOf(start?.membership ?? log.baseMembership);
-  for (const entry of log.entries(last.index + 1)) {
+  const blank = { last: { index: 0, term: 0 }, timeMs: 0, membership: log.baseMembership };
+  const state = new AppliedState(whole, start ?? blank);
+  for (const entry of log.entries(state.index + 1)) {
     if (entry.index > (commit ?? log.hardState.commit) || !isBefore(entry)) break;
-    const { index, term, timeMs, kind, data } = entry;
-    const context = { index, term, timeMs, level };
-    if (kind === EntryKind.command) whole.apply(data, context);
-    else if (kind === EntryKind.emptied) whole.passOver?.(context);
-    else if (kind === EntryKind.membership) level = levelOf(decodeMembership(data));
-    last = { index, term, timeMs };
+    state.take(entry);
   }
-  return { machine, whole, ...last };
+  return { machine, whole, meta: state.meta };
 }

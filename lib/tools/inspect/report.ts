@@ -10,7 +10,7 @@ import { arePositionsKnown, partsOf } from "./state.ts";
 import type { Telling } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
 import { right, tableLines } from "../cli/table.ts";
-import { printLines, type Terminal } from "../cli/terminal.ts";
+import { printLines } from "../cli/terminal.ts";
 import { roundedSize } from "../cli/units.ts";
 import { EntryKind, type Membership } from "../../consensus/raft/types.ts";
 import type { Disk } from "../../consensus/storage/disk.ts";
@@ -19,7 +19,6 @@ import {
   type GroupInspection,
   inspectDirectory,
   recordsOf,
-  type SegmentInspection,
 } from "../../consensus/storage/inspect.ts";
 import { inspectJournal } from "../../consensus/storage/journal_view.ts";
 import { countOf, RecordKind, type StoredRecord } from "../../consensus/storage/record.ts";
@@ -53,9 +52,10 @@ export async function inspect(options: InspectOptions, shown: Shown): Promise<nu
     throw usage("--diff needs two directories, and nothing else does");
   }
   if (other !== undefined) return await printDifferences(shown, disk, groups, other);
-  if (at !== undefined) return await printStates(shown, disk, groups, at);
-  const print = shown.json ? printJson : printText;
-  await print(shown.terminal, options.records, disk, { ...found, groups });
+  const lines = at !== undefined
+    ? stateLines(disk, groups, at, shown.json)
+    : (shown.json ? jsonLines : textLines)(disk, { ...found, groups }, options.records);
+  await printLines(shown.terminal, lines);
   return exitStatus.done;
 }
 
@@ -69,42 +69,28 @@ function usage(state: string): TrilogError {
 }
 
 /** The states of all groups as of an entry or a time. */
-async function printStates(
-  { terminal, json }: Shown,
-  disk: Disk,
-  groups: readonly GroupInspection[],
-  at: string,
-): Promise<number> {
+function* stateLines(disk: Disk, groups: readonly GroupInspection[], at: string, json: boolean) {
   const position = parsePosition(at);
   if (position === null || !("offset" in position || "timeMs" in position)) {
     throw usage("--at takes the number of an entry, or a time such as 2030-01-31T12:00:00Z");
   }
   const moment = "offset" in position ? { index: position.offset } : position;
   for (const group of groups) {
-    const { machine, index, term, timeMs } = replay(disk, group, moment);
+    const { machine, meta: { last: { index, term }, timeMs } } = replay(disk, group, moment);
     const name = nameOf(disk, group);
     const time = timeMs === 0 ? null : new Date(timeMs).toISOString();
     if (json) {
-      const state = Object.fromEntries(
-        [...partsOf(machine)].map(({ name, value }) => [name, value]),
-      );
-      await terminal.print(JSON.stringify({ group: name, index, term, time, state }));
+      const state = Object.fromEntries(partsOf(machine).map(({ name, value }) => [name, value]));
+      yield JSON.stringify({ group: name, index, term, time, state });
       continue;
     }
-    await terminal.print(`${name} after entry ${index} of term ${term}, ${time ?? "before any"}`);
-    for (const { name, value } of partsOf(machine)) {
-      await terminal.print(printable(`  ${name}: ${value}`));
-    }
-    if (!arePositionsKnown(machine)) {
-      await terminal.print("  (positions: not stored any more for this entry)");
-    }
+    yield `${name} after entry ${index} of term ${term}, ${time ?? "before any"}`;
+    for (const { name, value } of partsOf(machine)) yield printable(`  ${name}: ${value}`);
+    if (!arePositionsKnown(machine)) yield "  (positions: not stored any more for this entry)";
     const more = group.log!.last.index - group.log!.hardState.commit;
-    if (more === 0) continue;
-    const text = `${more} more ${more === 1 ? "entry" : "entries"} ` +
-      `${more === 1 ? "is" : "are"} stored, not known here to be committed`;
-    await terminal.print(`  (${text})`);
+    const text = more === 1 ? "1 more entry is" : `${more} more entries are`;
+    if (more !== 0) yield `  (${text} stored, not known here to be committed)`;
   }
-  return exitStatus.done;
 }
 
 /** Compares each group that both directories have. */
@@ -128,10 +114,9 @@ async function printDifferences(
     const { entries, index, difference } = found;
     const name = nameOf(disk, group);
     isEqual &&= difference === null;
+    const counted = entries === 1 ? "1 entry" : `${entries} entries`;
     const text = difference === null
-      ? `${name}: equal up to entry ${index} (${
-        entries === 1 ? "1 entry" : `${entries} entries`
-      } and the state after them)`
+      ? `${name}: equal up to entry ${index} (${counted} and the state after them)`
       : [`${name}: ${difference.what} differs`, `  ${difference.left}`, `  ${difference.right}`]
         .map((line) => printable(line)).join("\n");
     await terminal.print(json ? JSON.stringify({ group: name, ...found }) : text);
@@ -147,56 +132,61 @@ function nameOf(disk: Disk, { directory, identity }: GroupInspection): string {
 }
 
 /** One object for the directory, one for each group, and one for each record that was asked for. */
-async function printJson(
-  terminal: Terminal,
-  records: boolean,
+function* jsonLines(
   disk: Disk,
   { identity, faults, groups }: DirectoryInspection,
-): Promise<void> {
-  const journal = journalSummary(disk);
-  await terminal.print(JSON.stringify({ kind: "directory", identity, journal, faults }));
+  records: boolean,
+) {
+  yield JSON.stringify({ kind: "directory", identity, journal: journalSummary(disk), faults });
   for (const group of groups) {
-    await terminal.print(JSON.stringify({ kind: "group", ...group }));
-    if (!records) continue;
-    for (const segment of group.segments) {
-      for (const record of recordsOf(disk, group.directory, segment)) {
-        const { payload, kind, ...fields } = record;
+    yield JSON.stringify({ kind: "group", ...group });
+    for (const segment of records ? group.segments : []) {
+      for (const { payload, kind, ...fields } of recordsOf(disk, group.directory, segment)) {
         const described = kind === RecordKind.entry
-          ? describeEntry(group.identity?.group ?? "", record.entryKind, payload)
+          ? describeEntry(group.identity?.group ?? "", fields.entryKind, payload)
           : "";
         const shown = { ...fields, payloadBytes: payload.length, described };
-        const line = { kind: "record", file: segment.file, record: kindName(kind), ...shown };
-        await terminal.print(JSON.stringify(line));
+        yield JSON.stringify({
+          kind: "record",
+          file: segment.file,
+          record: kindName(kind),
+          ...shown,
+        });
       }
     }
   }
 }
 
-async function printText(
-  terminal: Terminal,
-  records: boolean,
+function* textLines(
   disk: Disk,
   { identity, faults, groups }: DirectoryInspection,
-): Promise<void> {
+  records: boolean,
+) {
   if (identity !== null) {
-    await printLines(
-      terminal,
-      tableLines(["NODE", "REPLICA", "CLUSTER", "STARTS"], [
-        [identity.name, identity.replicaId, identity.cluster ?? "none", identity.startCounter],
-      ]),
-    );
+    const row = [
+      identity.name,
+      identity.replicaId,
+      identity.cluster ?? "none",
+      identity.startCounter,
+    ];
+    yield* tableLines(["NODE", "REPLICA", "CLUSTER", "STARTS"], [row]);
   }
   const { batches, bytes, segments } = journalSummary(disk);
   if (segments > 0) {
     const content = `${roundedSize(bytes)} in ${batches} batches, for ${segments} segments`;
-    await terminal.print(`journal: ${content} that have not synced it themselves`);
+    yield `journal: ${content} that have not synced it themselves`;
   }
-  await printLines(terminal, faults.map((fault) => `FAULT ${faultLine(fault)}`));
+  for (const fault of faults) yield `FAULT ${faultLine(fault)}`;
   for (const group of groups) {
-    await terminal.print("");
-    await printLines(terminal, groupLines(group));
-    if (!records) continue;
-    for (const segment of group.segments) await printRecords(terminal, disk, group, segment);
+    yield "";
+    yield* groupLines(group);
+    for (const segment of records ? group.segments : []) {
+      yield `  ${fileName(segment.file)}`;
+      for (const record of recordsOf(disk, group.directory, segment)) {
+        const text = recordText(record, group.identity?.group ?? "");
+        yield printable(`    ${String(record.position).padStart(10)}  ${text}`);
+      }
+    }
   }
 }
 
@@ -208,38 +198,28 @@ function journalSummary(disk: Disk) {
   return { batches, bytes, segments: segments.size };
 }
 
-function groupLines(group: GroupInspection): string[] {
+function* groupLines(group: GroupInspection): Generator<string> {
   const { identity, directory, log, segments, snapshots, unsyncedBytes, faults } = group;
-  const lines = [`group ${identity?.group ?? "unknown"} in ${directory}`];
+  yield `group ${identity?.group ?? "unknown"} in ${directory}`;
   if (log !== null) {
     const { term, vote, commit } = log.hardState;
-    lines.push(
-      `  term ${term}, vote ${voteText(vote, log.membership)}, commit ${commit}`,
-      `  entries ${log.firstIndex} to ${log.last.index}, the last of term ${log.last.term}`,
-      `  members ${membersText(log.membership)}`,
-    );
+    yield `  term ${term}, vote ${voteText(vote, log.membership)}, commit ${commit}`;
+    yield `  entries ${log.firstIndex} to ${log.last.index}, the last of term ${log.last.term}`;
+    yield `  members ${membersText(log.membership)}`;
   }
-  if (unsyncedBytes > 0) lines.push(`  ${unsyncedBytes} bytes at the end were never synced`);
-  lines.push(
-    ...faults.map((fault) => `  ${fault.harmless ? "harmless:" : "FAULT"} ${faultLine(fault)}`),
-  );
+  if (unsyncedBytes > 0) yield `  ${unsyncedBytes} bytes at the end were never synced`;
+  for (const fault of faults) {
+    yield `  ${fault.harmless ? "harmless:" : "FAULT"} ${faultLine(fault)}`;
+  }
   const columns = ["SEGMENT", right("FIRST"), right("ENTRIES"), right("SIZE"), right("SYNCED")];
-  const rows = segments.map(({ file, first, entries, sizeBytes, syncedBytes }) => [
-    fileName(file),
-    first,
-    entries,
-    roundedSize(sizeBytes),
-    syncedBytes,
-  ]);
-  if (rows.length > 0) lines.push(...tableLines(columns, rows).map((line) => `  ${line}`));
-  for (const { file, meta, stateBytes } of snapshots) {
-    const { index, term } = meta.last;
-    lines.push(
-      `  snapshot ${fileName(file)}: up to entry ${index} of term ${term}, ` +
-        roundedSize(stateBytes),
-    );
+  const rows = segments.map(({ file, first, entries, sizeBytes, syncedBytes }) => {
+    return [fileName(file), first, entries, roundedSize(sizeBytes), syncedBytes];
+  });
+  if (rows.length > 0) yield* tableLines(columns, rows).map((line) => `  ${line}`);
+  for (const { file, meta: { last }, stateBytes } of snapshots) {
+    const end = `up to entry ${last.index} of term ${last.term}`;
+    yield `  snapshot ${fileName(file)}: ${end}, ${roundedSize(stateBytes)}`;
   }
-  return lines;
 }
 
 /** The node's vote in its term: the candidate's name where that is a member. */
@@ -255,19 +235,6 @@ function membersText({ voters, outgoing, learners, nodes }: Membership): string 
   if (outgoing.length > 0) parts.push(`leaving ${named(outgoing)}`);
   if (learners.length > 0) parts.push(`learning ${named(learners)}`);
   return parts.join("; ");
-}
-
-async function printRecords(
-  terminal: Terminal,
-  disk: Disk,
-  group: GroupInspection,
-  segment: SegmentInspection,
-): Promise<void> {
-  await terminal.print(`  ${fileName(segment.file)}`);
-  for (const record of recordsOf(disk, group.directory, segment)) {
-    const text = recordText(record, group.identity?.group ?? "");
-    await terminal.print(printable(`    ${String(record.position).padStart(10)}  ${text}`));
-  }
 }
 
 function recordText(record: StoredRecord, group: string): string {

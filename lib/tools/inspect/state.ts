@@ -33,19 +33,22 @@ export function* partsOf(
   else if (machine instanceof MetadataMachine) yield* metadataOf(machine);
   else if (machine instanceof GroupMachine) yield* positionsOf(machine);
   else {
-    const { startOffset, endOffset, groups, consumers } = machine.describe();
-    yield { name: "first offset", value: String(startOffset) };
-    yield { name: "end offset", value: String(endOffset) };
-    if (!withPositions) return;
-    for (const { group, offset } of groups) {
-      yield {
-        name: `group ${group}`,
-        value: offset === null ? "nothing committed" : `at ${offset}`,
-      };
-    }
-    for (const { consumer, nextOffset } of consumers) {
-      yield { name: `HTTP consumer ${consumer}`, value: `at ${nextOffset}` };
-    }
+    const described = machine.describe();
+    yield { name: "first offset", value: String(described.startOffset) };
+    yield { name: "end offset", value: String(described.endOffset) };
+    if (withPositions) yield* positionParts(described, "");
+  }
+}
+
+type Positions = Pick<ReturnType<PartitionMachine["describe"]>, "groups" | "consumers">;
+
+function* positionParts({ groups, consumers }: Positions, place: string): Generator<StatePart> {
+  for (const { group, offset } of groups) {
+    const value = offset === null ? "nothing committed" : `at ${offset}`;
+    yield { name: `group ${group}${place}`, value };
+  }
+  for (const { consumer, nextOffset } of consumers) {
+    yield { name: `HTTP consumer ${consumer}${place}`, value: `at ${nextOffset}` };
   }
 }
 
@@ -53,14 +56,8 @@ function* positionsOf(machine: GroupMachine): Generator<StatePart> {
   const known = [...machine.positions.all()]
     .sort((one, other) => one.groupId < other.groupId ? -1 : 1);
   for (const { topic, partition, groups, consumers } of known) {
-    const place = `in ${topic}/${partition}`;
-    for (const { group, offset } of groups.list()) {
-      const value = offset === null ? "nothing committed" : `at ${offset}`;
-      yield { name: `group ${group} ${place}`, value };
-    }
-    for (const { consumer, nextOffset } of consumers.list()) {
-      yield { name: `HTTP consumer ${consumer} ${place}`, value: `at ${nextOffset}` };
-    }
+    const positions = { groups: groups.list(), consumers: consumers.list() };
+    yield* positionParts(positions, ` in ${topic}/${partition}`);
   }
   for (const { name, lanes } of machine.list()) {
     for (const { topic, partition, table } of lanes.values()) {
@@ -109,9 +106,8 @@ function* metadataOf({ state }: MetadataMachine): Generator<StatePart> {
   for (const { name, partitions } of state.sortedTopics()) {
     for (const [number, { replicas, leader }] of partitions.entries()) {
       const nameOf = (id: string) => state.brokerOf(id)?.id ?? id;
-      const value = `on ${replicas.map(nameOf).join(", ")}, led by ${
-        leader === null ? "none" : nameOf(leader)
-      }`;
+      const led = leader === null ? "none" : nameOf(leader);
+      const value = `on ${replicas.map(nameOf).join(", ")}, led by ${led}`;
       yield { name: `partition ${name}/${number}`, value };
     }
   }

@@ -9,7 +9,7 @@ import { NO_MEMBERS } from "../../consensus/raft/membership.ts";
 import type { LogId, Membership, ReplicaId } from "../../consensus/raft/types.ts";
 import { takeCensus } from "../../consensus/storage/groups.ts";
 import { type DataDirectory, openDataDirectory } from "../../consensus/storage/identity.ts";
-import type { JournalOwner } from "../../consensus/storage/journal_batch.ts";
+import type { Start } from "../../consensus/storage/start_count.ts";
 import { groupDirectory, groupNumbers } from "../../consensus/storage/layout.ts";
 import { JournaledDisk } from "../../consensus/storage/journaled_disk.ts";
 import { PooledDisk } from "../../consensus/storage/pooled_disk.ts";
@@ -57,7 +57,7 @@ export class HostedGroups {
   }
 
   /** Whose journal the disk has; null before the first start. */
-  get owner(): JournalOwner | null {
+  get owner(): Start | null {
     return this.directory;
   }
 

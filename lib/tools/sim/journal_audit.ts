@@ -14,6 +14,7 @@ import {
 } from "../../consensus/storage/layout.ts";
 import { listSegments } from "../../consensus/storage/segment_chain.ts";
 import type { SimDisk } from "./disk.ts";
+import type { Start } from "../../consensus/storage/start_count.ts";
 
 /**
  * To be called before a write to `path`: says what it would take away that only the journal has
@@ -21,7 +22,7 @@ import type { SimDisk } from "./disk.ts";
  */
 export function lostByWrite(
   disk: SimDisk,
-  owner: journal.JournalOwner,
+  owner: Start,
   path: string,
   position: number,
   root: string = "",

@@ -2,7 +2,6 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { limits } from "../../../lib/base/limits.ts";
 import { NoDescriptorError } from "../../../lib/consensus/storage/disk.ts";
 import type { Compaction } from "../../../lib/consensus/multiraft/checkpoints.ts";
 import { type Node, TestCluster } from "./cluster.ts";
@@ -352,10 +351,11 @@ Deno.test("a process that may open no more files reads closed segments later, an
 Deno.test("reads that found no descriptor are repeated by one timer, however many turns pass", async () => {
   const { cluster, third, leader } = await lagging();
   const replica = cluster.replica(leader);
+  // The pass over the closed segments is over by then.
+  await cluster.run(1_000);
   const read = replica.store.read.bind(replica.store);
   let refused = 0;
-  replica.store.read = (from, maxBytes) => {
-    if (maxBytes !== limits.appendBytes) return read(from, maxBytes);
+  replica.store.read = () => {
     refused += 1;
     throw new NoDescriptorError("open", "a.segment", null);
   };

@@ -174,14 +174,12 @@ everywhere("memberships in the log are recovered, and replaced ones are not", (l
 everywhere("sync resolves, one at a time, and later calls share the next", async (log, home) => {
   log.append(null, [command(1, 1)]);
   const first = log.sync();
-  assert(log.syncInFlight(), "the sync is in flight");
   log.append(null, [command(2, 1)]);
   const second = log.sync();
   assert(second === log.sync(), "two calls share the next sync");
   assert(second !== first, "a later append waits for a later sync");
   await home.settle(first);
   await home.settle(second);
-  assert(!log.syncInFlight(), "nothing is in flight");
   await home.settle(log.sync());
   log.syncNow();
 });

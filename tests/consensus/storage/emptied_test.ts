@@ -47,7 +47,7 @@ function written(disk: JournalDisk): LogStore {
 function emptied(disk: JournalDisk, before: number): LogStore {
   written(disk).close();
   for (const place of listSegments(disk, directory).slice(0, -1)) {
-    const old = openSegment(disk, directory, place, identity);
+    const old = openSegment({ disk, directory, identity }, place);
     const bytes = old.file.size();
     const entries = [...recordsIn(old, bytes, () => {})]
       .filter(({ kind }) => kind === RecordKind.entry);
@@ -61,7 +61,7 @@ function emptied(disk: JournalDisk, before: number): LogStore {
       count = 0;
       return [emptied];
     });
-    finish(rewriteSegment(disk, directory, old, bytes, records, () => {}));
+    finish(rewriteSegment({ disk, directory, identity }, old, bytes, records, () => {}));
   }
   return openLog(disk, settings);
 }
