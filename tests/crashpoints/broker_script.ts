@@ -14,9 +14,9 @@ import {
 import { goodLinks } from "../../lib/tools/sim/links.ts";
 import { Scheduler } from "../../lib/tools/sim/scheduler.ts";
 import { PAGE_BYTES } from "../../lib/consensus/storage/journal_batch.ts";
-import { verifyDirectory } from "../../lib/consensus/storage/inspect.ts";
 import { type Attempt, DiskErrors, type ErrorPlan } from "./disk_errors.ts";
 import type { Operation, Script } from "./sweep.ts";
+import { harmful } from "./world.ts";
 
 const VICTIM = 1;
 const SEED = 1;
@@ -96,9 +96,8 @@ async function play(
   scheduler.after(OPTIONS.faultsMs, "the script ends", () => errors.strike());
   await simulation.run();
   assert(after === null || count > after, `the crash after operation ${after} happened`);
-  for (const { name, disk } of deployment.machines) {
-    const faults = verifyDirectory(disk).filter(({ harmless }) => !harmless);
-    assertEquals(faults, [], `what verify finds at ${name}`);
+  for (const machine of deployment.machines) {
+    assertEquals(harmful(machine), [], `what verify finds at ${machine.name}`);
   }
   assert(!errors.isPending, "the crash after the error happened");
   const attempts = errors.attempts.filter(({ stage }) => stage !== PROOF);

@@ -1,11 +1,9 @@
 /** The scripted run of a node: everything in a replica's life that writes to its disk, in stages. */
 
 import { assert } from "@std/assert";
+import { utf8 } from "../../lib/base/bytes.ts";
 import type { Operation, Script } from "./sweep.ts";
-import { Crashed, type CrashPlan, CrashWorld } from "./world.ts";
-
-const VICTIM = "k2";
-const NO_CRASH: CrashPlan = { victim: VICTIM, after: null, how: "kill" };
+import { Crashed, type CrashPlan, CrashWorld, NO_CRASH, VICTIM } from "./world.ts";
 
 interface Stage {
   readonly name: string;
@@ -58,13 +56,8 @@ const STAGES: readonly Stage[] = [
       await world.lead(VICTIM);
       const cutOff = world.machine(VICTIM).node!.replica!;
       world.isolate(VICTIM);
-      for (const word of ["lost 1", "lost 2"]) {
-        cutOff.propose(new TextEncoder().encode(word)).catch(() => {});
-      }
-      await world.until("another leads", () => {
-        const leader = world.leader?.name;
-        return leader !== undefined && leader !== VICTIM;
-      });
+      for (const word of ["lost 1", "lost 2"]) cutOff.propose(utf8(word)).catch(() => {});
+      await world.until("another leads", () => (world.leader?.name ?? VICTIM) !== VICTIM);
       await world.send(2, world.leader!.name);
       world.links.heal();
       await world.level();
@@ -138,7 +131,7 @@ export const nodeScript: Script = {
     return operations;
   },
   async crashAfter(count, how) {
-    const world = await play({ victim: VICTIM, after: count, how });
+    const world = await play({ after: count, how });
     assert(world.crashed, `the crash after operation ${count} happened`);
   },
   async attempts() {

@@ -6,12 +6,9 @@
 
 import { assert, assertEquals } from "@std/assert";
 import type { DiskState } from "../../lib/tools/sim/disk.ts";
-import { Rejections } from "../../lib/tools/sim/rejections.ts";
-import { type Fault, verifyDirectory } from "../../lib/consensus/storage/inspect.ts";
-import { CrashWorld } from "./world.ts";
-
-const VICTIM = "k2";
-const NO_CRASH = { victim: VICTIM, after: null, how: "kill" } as const;
+import { verifyDirectory } from "../../lib/consensus/storage/inspect.ts";
+import { naming } from "./sweep.ts";
+import { CrashWorld, harmful, NO_CRASH, VICTIM } from "./world.ts";
 
 /** Files whose content nothing reads: the lock, and space that is held for a full disk. */
 const WITHOUT_CONTENT = ["lock", "reserve", "spare"];
@@ -64,19 +61,8 @@ export function positionsOf({ path, sizeBytes }: Prepared["files"][number]): num
 }
 
 /** Flips one bit and says what became of it; throws where it was not detected or not repaired. */
-export async function rotOne(
-  prepared: Prepared,
-  path: string,
-  position: number,
-): Promise<RotOutcome> {
-  const rejections = new Rejections();
-  try {
-    return await flip(prepared, path, position);
-  } catch (thrown) {
-    throw new Error(`byte ${position} of ${path} flipped`, { cause: thrown });
-  } finally {
-    assertEquals(await rejections.end(), undefined, "no promise is left rejected");
-  }
+export function rotOne(prepared: Prepared, path: string, position: number): Promise<RotOutcome> {
+  return naming(`byte ${position} of ${path} flipped`, () => flip(prepared, path, position));
 }
 
 async function flip(prepared: Prepared, path: string, position: number): Promise<RotOutcome> {
@@ -105,8 +91,4 @@ async function flip(prepared: Prepared, path: string, position: number): Promise
   return faults.every(({ harmless }) => harmless)
     ? "the file is created again"
     : "repaired from the others, or replaced by a newer file";
-}
-
-function harmful({ disk }: { readonly disk: Parameters<typeof verifyDirectory>[0] }): Fault[] {
-  return verifyDirectory(disk).filter(({ harmless }) => !harmless);
 }

@@ -10,7 +10,7 @@ import { noteResult } from "../readme_table.ts";
 import { brokerScript } from "./broker_script.ts";
 import { DISK_ERRORS } from "./disk_errors.ts";
 import { nodeScript } from "./node_script.ts";
-import { positionsOf, prepare, type Prepared, ROT_OUTCOMES, rotOne } from "./rot.ts";
+import { positionsOf, prepare, ROT_OUTCOMES, rotOne } from "./rot.ts";
 import {
   CRASH_KINDS,
   errorPlansOf,
@@ -38,14 +38,13 @@ async function attempt<T>(run: () => Promise<T>): Promise<T | null> {
   }
 }
 
-const KINDS: readonly { readonly title: string; readonly of: readonly Operation["operation"][] }[] =
-  [
-    { title: "writes", of: ["write"] },
-    { title: "syncs", of: ["sync", "sync_directory"] },
-    { title: "names made, changed", of: ["create", "make_directory", "rename"] },
-    { title: "removals", of: ["remove"] },
-    { title: "truncations", of: ["truncate"] },
-  ];
+const KINDS: Readonly<Record<string, readonly Operation["operation"][]>> = {
+  "writes": ["write"],
+  "syncs": ["sync", "sync_directory"],
+  "names made, changed": ["create", "make_directory", "rename"],
+  "removals": ["remove"],
+  "truncations": ["truncate"],
+};
 
 function print(row: Row): void {
   console.log(`| ${row.join(" | ")} |`);
@@ -61,7 +60,7 @@ async function sweep(script: Script): Promise<void> {
         await attempt(() => sweepOne(script, operations, count, how));
       }
     }
-    const kinds = KINDS.map(({ of }) =>
+    const kinds = Object.values(KINDS).map((of) =>
       points.filter((count) => of.includes(operations[count - 1].operation)).length
     );
     print([stage, ...kinds, points.length * CRASH_KINDS.length, failures - failed]);
@@ -82,7 +81,9 @@ async function sweepErrors(script: Script): Promise<void> {
   }
 }
 
-async function rot(prepared: Prepared): Promise<void> {
+async function flipTable(): Promise<void> {
+  print(["file", "bytes", "flipped", "what followed"]);
+  const prepared = await prepare();
   for (const file of prepared.files) {
     const positions = positionsOf(file);
     const outcomes = new Map<string, number>();
@@ -98,7 +99,7 @@ async function rot(prepared: Prepared): Promise<void> {
 
 async function crashTable(): Promise<void> {
   const ways = `crashes (${Object.values(WAYS).join(", ")})`;
-  print(["operations of", ...KINDS.map(({ title }) => title), ways, "failed"]);
+  print(["operations of", ...Object.keys(KINDS), ways, "failed"]);
   await sweep(nodeScript);
   await sweep(brokerScript);
 }
@@ -107,11 +108,6 @@ async function errorTable(): Promise<void> {
   print(["operations of", ...Object.keys(DISK_ERRORS), "failed"]);
   await sweepErrors(nodeScript);
   await sweepErrors(brokerScript);
-}
-
-async function flipTable(): Promise<void> {
-  print(["file", "bytes", "flipped", "what followed"]);
-  await rot(await prepare());
 }
 
 const TABLES: Readonly<Record<string, () => Promise<void>>> = {

@@ -78,14 +78,14 @@ export function sweepError(
   return naming(where, () => script.crashAfterError(plan));
 }
 
-async function naming(where: string, run: () => Promise<void>): Promise<void> {
+/** Names `where` in what `run` throws, and in a promise that it leaves rejected. */
+export async function naming<T>(where: string, run: () => Promise<T>): Promise<T> {
   const rejections = new Rejections();
-  try {
-    await run();
-  } catch (thrown) {
+  const result = await run().catch(async (cause) => {
     await rejections.end();
-    throw new Error(where, { cause: thrown });
-  }
+    throw new Error(where, { cause });
+  });
   const rejection = await rejections.end();
   if (rejection !== undefined) throw new Error(where, { cause: rejection });
+  return result;
 }

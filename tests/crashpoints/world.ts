@@ -25,12 +25,14 @@ import { goodLinks, Links } from "../../lib/tools/sim/links.ts";
 import type { DiskOperation } from "../../lib/tools/sim/process_disk.ts";
 import { Scheduler } from "../../lib/tools/sim/scheduler.ts";
 import { SimStreams } from "../../lib/tools/sim/streams.ts";
-import { verifyDirectory } from "../../lib/consensus/storage/inspect.ts";
+import { type Fault, verifyDirectory } from "../../lib/consensus/storage/inspect.ts";
 import { DiskErrors, type ErrorPlan } from "./disk_errors.ts";
 import type { Operation } from "./sweep.ts";
 
 export const GROUP = "ledger";
 export const FOUNDERS = ["k1", "k2", "k3"];
+/** The node whose operations are counted. */
+export const VICTIM = "k2";
 const SPARE = "k4";
 const SEGMENT_BYTES = 700;
 const PATIENCE_MS = 20_000;
@@ -81,13 +83,18 @@ class LedgerMachine extends Machine {
 }
 
 export interface CrashPlan {
-  /** Name of the node whose operations are counted. */
-  readonly victim: string;
-  /** Its process ends after so many operations; null: never. */
+  /** The victim's process ends after so many operations; null: never. */
   readonly after: number | null;
   readonly how: CrashKind;
   /** An error of its disk, and the crash that follows it. */
   readonly error?: ErrorPlan;
+}
+
+export const NO_CRASH: CrashPlan = { after: null, how: "kill" };
+
+/** What `verify` finds on a machine's disk that counts. */
+export function harmful({ disk }: Machine): Fault[] {
+  return verifyDirectory(disk).filter(({ harmless }) => !harmless);
 }
 
 /** The planned crash happened: the rest of a script is not played. */
@@ -130,7 +137,7 @@ export class CrashWorld implements Surroundings {
     this.machines = [...FOUNDERS, SPARE].map((name) =>
       new LedgerMachine(name, infoOf(name).address, this, random.fork())
     );
-    const victim = this.machine(plan.victim);
+    const victim = this.machine(VICTIM);
     victim.onOperation = (operation, path) => this.did(operation, path);
     this.errors = new DiskErrors(victim, plan.error ?? null, this);
     this.scheduler.afterEachStep(() => this.check());
@@ -153,7 +160,7 @@ export class CrashWorld implements Surroundings {
   ended(machine: Machine, error: unknown): void {
     machine.stop("kill");
     const { code } = toTrilogError(error);
-    const mayEnd = machine.name === this.plan.victim && this.errors.isPending;
+    const mayEnd = machine.name === VICTIM && this.errors.isPending;
     if (mayEnd && DISK_CODES.includes(code)) return this.startLater(machine);
     if (this.expectedToEnd.delete(machine.name) && code === "superseded") return;
     const mayBe = code === "corrupt" && machine.rotted.size > 0;
@@ -186,7 +193,7 @@ export class CrashWorld implements Surroundings {
   /** Ends the victim's process, and starts it again. */
   crash(how: CrashKind): void {
     this.crashed = true;
-    const machine = this.machine(this.plan.victim);
+    const machine = this.machine(VICTIM);
     machine.stop(how);
     this.startLater(machine);
   }
@@ -208,10 +215,7 @@ export class CrashWorld implements Surroundings {
 
   async settle<T>(what: string, promise: Promise<T>): Promise<T> {
     let settled = false;
-    const done = () => {
-      settled = true;
-    };
-    promise.then(done, done);
+    promise.then(() => settled = true, () => settled = true);
     await this.until(what, () => settled);
     return await promise;
   }
@@ -320,8 +324,7 @@ export class CrashWorld implements Surroundings {
     await this.proveLevel();
     for (const machine of this.members) machine.stop("lost");
     for (const machine of this.members) {
-      const faults = verifyDirectory(machine.disk).filter(({ harmless }) => !harmless);
-      assertEquals(faults, [], `what verify finds at ${machine.name}`);
+      assertEquals(harmful(machine), [], `what verify finds at ${machine.name}`);
       machine.start();
     }
     await this.proveLevel();

@@ -206,7 +206,7 @@ export class Host implements PeerHandler {
     return this.groups.get(group);
   }
 
-  replicas(): IterableIterator<Replica> {
+  replicas(): MapIterator<Replica> {
     return this.groups.values();
   }
 

@@ -4,9 +4,9 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
-import { type Node, Register, TestCluster } from "./cluster.ts";
-
-const SEGMENT_BYTES = 4_096;
+import { Register, TestCluster, withLeader } from "./cluster.ts";
+import { arriving, garbleSnapshots, SEGMENT_BYTES } from "./late_follower.ts";
+import { before } from "../storage/hooks.ts";
 
 /** Keeps every command; its state comes in parts of one command each. */
 class Journal extends Register implements StateMachine {
@@ -42,14 +42,9 @@ async function journaling(
   sliceBytes = 101,
   newMachine = () => new Journal(),
 ): Promise<TestCluster> {
-  const cluster = new TestCluster(1, ["g"], 1, {
-    newMachine,
-    compaction,
-    sliceBytes,
-  });
+  const cluster = new TestCluster(1, ["g"], 1, { newMachine, compaction, sliceBytes });
   cluster.segmentBytes = SEGMENT_BYTES;
-  const [node] = cluster.nodes;
-  cluster.reboot([node]);
+  cluster.reboot(cluster.nodes);
   await cluster.elected();
   return cluster;
 }
@@ -68,26 +63,29 @@ function linesOf(cluster: TestCluster): string[] {
   return (cluster.machine(cluster.nodes[0]) as Journal).lines;
 }
 
-function unfinished(node: Node): string[] {
-  return node.disk.list("g0").filter((name) => name.includes(".snapshot."));
+/** Writes on from command `from` until `isDone`; returns the number of the next one. */
+async function writeUntil(cluster: TestCluster, isDone: () => boolean, from = 0): Promise<number> {
+  let at = from;
+  while (!isDone()) await write(cluster, at, at += 1);
+  return at;
+}
+
+function isWriting(cluster: TestCluster): boolean {
+  return arriving(cluster.nodes[0]);
 }
 
 function stored(cluster: TestCluster): { index: number; bytes: number }[] {
   const { checkpoints, store } = cluster.replica(cluster.nodes[0]);
   return checkpoints.list().map(({ last: { index } }) => {
-    const reader = store.openSnapshot(index)!;
-    reader.close();
+    using reader = store.openSnapshot(index)!;
     return { index, bytes: reader.size };
   });
 }
 
 Deno.test("commands go on while a checkpoint is written, and do not show in it", async () => {
   const cluster = await journaling("previous");
-  const [node] = cluster.nodes;
-  let at = 0;
-  while (unfinished(node).length === 0) await write(cluster, at, at += 1);
-  const begunAt = at;
-  while (unfinished(node).length > 0) await write(cluster, at, at += 1);
+  const begunAt = await writeUntil(cluster, () => isWriting(cluster));
+  const at = await writeUntil(cluster, () => !isWriting(cluster), begunAt);
   assert(at > begunAt + 5, `${at - begunAt} commands were applied meanwhile`);
   const [{ index, bytes }] = stored(cluster);
   // Entry 1 is the leader's own; a state of n commands has 101 n bytes.
@@ -99,33 +97,23 @@ Deno.test("a crash at any moment of a checkpoint leaves the state that was there
   const moments = { unfinished: 0, stored: 0 };
   for (let forMs = 0; forMs < 60; forMs += 2.7) {
     const cluster = await journaling("previous");
-    const [node] = cluster.nodes;
-    let at = 0;
-    while (unfinished(node).length === 0) await write(cluster, at, at += 1);
+    const at = await writeUntil(cluster, () => isWriting(cluster));
     await cluster.run(forMs);
-    moments[unfinished(node).length > 0 ? "unfinished" : "stored"] += 1;
-    cluster.reboot([node], "power");
-    await cluster.elected();
-    await cluster.level();
+    moments[isWriting(cluster) ? "unfinished" : "stored"] += 1;
+    await cluster.recover("power");
     assertEquals(linesOf(cluster), [...Array(at).keys()].map(line));
-    assertEquals(unfinished(node), [], "what was not finished is removed");
+    assert(!isWriting(cluster), "what was not finished is removed");
   }
   assert(moments.unfinished > 5 && moments.stored > 5, JSON.stringify(moments));
 });
 
 Deno.test("checkpoints are as far apart as the state is large", async () => {
   const cluster = await journaling("previous", 100_000);
-  const [node] = cluster.nodes;
-  let written = 0;
-  const begin = cluster.replica(node).store.beginSnapshot;
   const sizes: number[] = [];
-  cluster.replica(node).store.beginSnapshot = function (meta) {
-    written += 1;
-    sizes.push(meta.last.index * 101);
-    return begin.call(this, meta);
-  };
+  const { store } = cluster.replica(cluster.nodes[0]);
+  before(store, "beginSnapshot", ({ last }) => sizes.push(last.index * 101));
   await write(cluster, 0, 600);
-  const log = 600 * 140;
+  const [written, log] = [sizes.length, 600 * 140];
   const state = sizes.reduce((sum, bytes) => sum + bytes, 0);
   assert(written >= 4, `${written} checkpoints`);
   // Each is preceded by a log of half the size of the one before it.
@@ -136,7 +124,7 @@ Deno.test("checkpoints are as far apart as the state is large", async () => {
 Deno.test("checkpoints that stay as long as their log take a fraction of its space", async () => {
   const cluster = await journaling("manual", 100_000);
   await write(cluster, 0, 1_200);
-  await cluster.until("none is under way", () => unfinished(cluster.nodes[0]).length === 0);
+  await cluster.until("none is under way", () => !isWriting(cluster));
   const all = stored(cluster);
   const log = cluster.replica(cluster.nodes[0]).store.bytes();
   const newest = all.at(-1)!.bytes;
@@ -149,37 +137,20 @@ Deno.test("a checkpoint that does not read back as written is dropped, and nothi
   const cluster = await journaling("previous");
   const [node] = cluster.nodes;
   const { store } = cluster.replica(node);
-  const open = node.disk.open.bind(node.disk);
-  let damaged = 0;
-  node.disk.open = (path, mode) => {
-    const file = open(path, mode);
-    if (!path.includes(".snapshot.") || mode !== "create") return file;
-    const readAt = file.readAt.bind(file);
-    // What the disk gives back is not what it took.
-    file.readAt = (position, into) => {
-      const count = readAt(position, into);
-      if (position > 150) into[0] ^= 1;
-      damaged += 1;
-      return count;
-    };
-    return file;
-  };
+  const garbled = garbleSnapshots(node, 151);
   await write(cluster, 0, 300);
-  assert(damaged > 1, "checkpoints were read back");
+  assert(garbled.reads > 1, "checkpoints were read back");
   assertEquals([stored(cluster), store.firstIndex()], [[], 1]);
-  node.disk.open = open;
+  garbled.end();
   await write(cluster, 300, 600);
   await cluster.until("a sound one is stored", () => stored(cluster).length > 0);
-  cluster.reboot([node]);
-  await cluster.elected();
-  await cluster.level();
+  await cluster.recover();
   assertEquals(linesOf(cluster), [...Array(600).keys()].map(line));
 });
 
 Deno.test("a state that a trim has noted is needed before the note is durable", async () => {
   const cluster = await journaling("manual", 100_000);
-  let at = 0;
-  while (stored(cluster).length < 2) await write(cluster, at, at += 1);
+  await writeUntil(cluster, () => stored(cluster).length >= 2);
   const { checkpoints } = cluster.replica(cluster.nodes[0]);
   const [older, base] = checkpoints.list();
   assertEquals(checkpoints.base(), older);
@@ -193,14 +164,12 @@ Deno.test("a state that a trim has noted is needed before the note is durable", 
 });
 
 Deno.test("a trim that is asked for during another one follows it, though nothing else is written", async () => {
-  const cluster = new TestCluster(1, ["g"], 1, {
+  const { cluster, leader } = await withLeader(1, {
     segmentBytes: SEGMENT_BYTES,
     compaction: "manual",
   });
-  const [node] = cluster.nodes;
-  await cluster.elected();
-  const replica = cluster.replica(node);
-  for (let at = 0; at < 100; at += 1) await cluster.settle(replica.propose(utf8(line(at))));
+  const replica = cluster.replica(leader);
+  await write(cluster, 0, 100);
   const [, second, third] = replica.checkpoints.list();
   replica.trimTo(second);
   replica.trimTo(third);
@@ -238,11 +207,7 @@ Deno.test("a state that its machine refuses is made from an older one and the lo
     }
   }
   const cluster = await journaling("previous", 100_000, () => new Careful());
-  const [node] = cluster.nodes;
-  let at = 0;
-  while (stored(cluster).length < 2) await write(cluster, at, at += 1);
-  cluster.reboot([node]);
-  await cluster.elected();
-  await cluster.level();
+  const at = await writeUntil(cluster, () => stored(cluster).length >= 2);
+  await cluster.recover();
   assertEquals([refusals, linesOf(cluster)], [1, [...Array(at).keys()].map(line)]);
 });

@@ -18,6 +18,7 @@ import { SimNetwork } from "../../../lib/tools/sim/network.ts";
 import { SimProcess } from "../../../lib/tools/sim/process.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import { VirtualTime } from "../../virtual_time.ts";
+import { before } from "../storage/hooks.ts";
 
 export const TIMING = { heartbeatMs: 50, electionTimeoutMs: 300 };
 
@@ -58,6 +59,17 @@ export interface Node {
   fatal: unknown;
 }
 
+type OfHosts = "observer" | "quiesceAfterMs" | "lease" | "raft";
+type OfLogs = "newMachine" | "segmentBytes" | "compaction" | "sliceBytes";
+type Settings = Partial<Pick<TestCluster, OfHosts | OfLogs>>;
+
+/** A cluster of one group that has elected its leader. */
+export async function withLeader(size = 3, settings: Settings = {}, seed = 1) {
+  const cluster = new TestCluster(size, ["g"], seed, settings);
+  const leader = await cluster.elected();
+  return { cluster, leader, others: cluster.others(leader) };
+}
+
 export class TestCluster extends VirtualTime {
   readonly random: Prng;
   readonly network: SimNetwork;
@@ -65,7 +77,7 @@ export class TestCluster extends VirtualTime {
   readonly membership: Membership;
   /** Leases of every group, set before the nodes are started; none by default. */
   readonly lease: Parameters<typeof raftOptions>[1];
-  readonly newMachine: () => StateMachine;
+  readonly newMachine: () => StateMachine = () => new Register();
   readonly sliceBytes: number | undefined;
   /** Watches the replicas of a node. */
   observer: ((node: Node) => ReplicaObserver) | undefined;
@@ -73,7 +85,7 @@ export class TestCluster extends VirtualTime {
   quiesceAfterMs = 1_000;
   compaction: Compaction = "previous";
   /** Settings of the cores that are not those of production. */
-  readonly raft: Partial<ReturnType<typeof raftOptions>>;
+  readonly raft: Partial<ReturnType<typeof raftOptions>> = {};
   /** How far the wall clocks of nodes are ahead when they start; 0 where it is not given. */
   readonly wallOffsetMs = new Map<string, number>();
 
@@ -81,29 +93,10 @@ export class TestCluster extends VirtualTime {
     size: number,
     readonly groups: readonly string[] = ["g"],
     seed = 1,
-    options: Partial<
-      Pick<
-        TestCluster,
-        | "lease"
-        | "observer"
-        | "segmentBytes"
-        | "quiesceAfterMs"
-        | "newMachine"
-        | "compaction"
-        | "sliceBytes"
-        | "raft"
-      >
-    > = {},
+    settings: Settings = {},
   ) {
     super(10_000);
-    this.newMachine = options.newMachine ?? (() => new Register());
-    this.compaction = options.compaction ?? this.compaction;
-    this.sliceBytes = options.sliceBytes;
-    this.raft = options.raft ?? {};
-    this.lease = options.lease;
-    this.observer = options.observer;
-    this.segmentBytes = options.segmentBytes ?? this.segmentBytes;
-    this.quiesceAfterMs = options.quiesceAfterMs ?? this.quiesceAfterMs;
+    Object.assign(this, settings);
     this.random = new Prng(seed);
     this.network = new SimNetwork(this.scheduler, this.random.fork());
     const ids = Array.from({ length: size }, (_, at) => `n${at + 1}`);
@@ -132,11 +125,7 @@ export class TestCluster extends VirtualTime {
     const clock = new SimClock(process, { ...exactClock, wallOffsetMs });
     node.clock = clock;
     const transport = this.network.listen(process, node.id, node.address);
-    const send = transport.send.bind(transport);
-    transport.send = (to, group, body) => {
-      node.framesSent += 1;
-      send(to, group, body);
-    };
+    before(transport, "send", () => node.framesSent += 1);
     for (const id of this.membership.voters) transport.setAddress(id, `${id}:1`);
     node.host = new Host({
       self: node.id,
@@ -146,9 +135,7 @@ export class TestCluster extends VirtualTime {
       transport,
       ...TIMING,
       quiesceAfterMs: this.quiesceAfterMs,
-      onFatal: (error) => {
-        node.fatal = error;
-      },
+      onFatal: (error) => node.fatal = error,
     });
     for (const [at, group] of this.groups.entries()) this.open(node, group, `g${at}`);
   }
@@ -156,7 +143,6 @@ export class TestCluster extends VirtualTime {
   /** Opens a node's replica of a group. */
   open(node: Node, group: string, directory = group): void {
     const founder = this.membership.voters.includes(node.id);
-
     const store = openSegmentLog(node.disk, {
       identity: { cluster: "00000000000000c1", group },
       directory,
@@ -236,6 +222,29 @@ export class TestCluster extends VirtualTime {
       return leader !== undefined && this.replica(leader, group).status().readReady;
     });
     return this.leader(group)!;
+  }
+
+  /** Waits until another node than `former` leads a group. */
+  async successor(former: Node, group = "g", withinMs?: number): Promise<Node> {
+    const leads = (node: Node) => node !== former && this.replica(node, group)?.isLeader;
+    await this.until(`${group} has another leader`, () => this.running.some(leads), withinMs);
+    return this.running.find(leads)!;
+  }
+
+  /** Whether something holds for every replica of every running node. */
+  every(holds: (replica: Replica) => boolean): boolean {
+    return this.running.every(({ host }) => host.replicas().every(holds));
+  }
+
+  rested(): Promise<void> {
+    return this.until("all groups rest", () => this.every(({ quiescent }) => quiescent));
+  }
+
+  /** Reboots all nodes, and waits until they have a leader and are level. */
+  async recover(kind: "kill" | "power" = "kill"): Promise<void> {
+    this.reboot(this.nodes, kind);
+    await this.elected();
+    await this.level();
   }
 
   /** Waits until every running node has applied the same index. */

@@ -63,6 +63,13 @@ class Crowd extends TestCluster {
   }
 }
 
+/** A crowd at rest, with the terms and leaders that its groups have then. */
+async function atRest(count: number, withinMs = 10_000) {
+  const crowd = new Crowd(count);
+  await crowd.allRest(withinMs);
+  return { crowd, terms: crowd.terms(), leaders: crowd.leaders() };
+}
+
 function sum(terms: readonly number[]): number {
   return terms.reduce((all, term) => all + term, 0);
 }
@@ -73,17 +80,13 @@ function assertOneEach(elections: number, groups: number): void {
 }
 
 Deno.test("hundreds of new groups elect one leader each", async () => {
-  const crowd = new Crowd(200);
-  await crowd.allRest(10_000);
-  assertOneEach(sum(crowd.terms()), 200);
+  const { terms } = await atRest(200);
+  assertOneEach(sum(terms), 200);
 });
 
 Deno.test("after a kill of all processes each group elects once, and who led before", async () => {
-  const crowd = new Crowd(200);
-  await crowd.allRest(10_000);
-  const [terms, leaders] = [crowd.terms(), crowd.leaders()];
-  for (const node of crowd.nodes) crowd.kill(node);
-  for (const node of crowd.nodes) crowd.restart(node);
+  const { crowd, terms, leaders } = await atRest(200);
+  crowd.reboot(crowd.nodes);
   await crowd.allRest(10_000);
   assertOneEach(sum(crowd.terms()) - sum(terms), 200);
   const moved = crowd.leaders().filter((leader, at) => leader !== leaders[at]);
@@ -101,16 +104,13 @@ Deno.test("after a kill of all processes, who heard of a leader before it could 
   await crowd.allRest(20_000);
   assert(groups.every((group) => crowd.replica(late, group).raft.vote === null));
   const [terms, leaders] = [crowd.terms(), crowd.leaders()];
-  for (const node of crowd.nodes) crowd.kill(node);
-  for (const node of crowd.nodes) crowd.restart(node);
+  crowd.reboot(crowd.nodes);
   await crowd.allRest(20_000);
   assertEquals([sum(crowd.terms()) - sum(terms), crowd.leaders()], [300, leaders]);
 });
 
 Deno.test("a process that starts later and is slower costs each group one term", async () => {
-  const crowd = new Crowd(600);
-  await crowd.allRest(20_000);
-  const [terms, leaders] = [crowd.terms(), crowd.leaders()];
+  const { crowd, terms, leaders } = await atRest(600, 20_000);
   for (const node of crowd.nodes) crowd.kill(node);
   const [slow, ...quick] = crowd.nodes;
   crowd.frameMs = new Map([[slow.id, 3 * FRAME_MS]]);
@@ -126,10 +126,8 @@ Deno.test("a process that starts later and is slower costs each group one term",
 });
 
 Deno.test("new groups wake no old ones, and take no leader from them", async () => {
-  const crowd = new Crowd(100);
-  await crowd.allRest(10_000);
+  const { crowd, terms, leaders } = await atRest(100);
   const old = [...crowd.groups];
-  const [terms, leaders] = [crowd.terms(), crowd.leaders()];
   const sinceMs = crowd.scheduler.nowMs;
   for (let made = 0; made < 200; made += 10) {
     // The processes are not equally quick.
@@ -146,19 +144,15 @@ Deno.test("new groups wake no old ones, and take no leader from them", async () 
 });
 
 Deno.test("a process that stands still for a moment keeps its hundreds of groups", async () => {
-  const crowd = new Crowd(750);
-  await crowd.allRest(20_000);
-  const before = [crowd.terms(), crowd.leaders()];
+  const { crowd, terms, leaders } = await atRest(750, 20_000);
   crowd.nodes[0].process.block(580);
   await crowd.run(2_000);
   await crowd.allRest(10_000);
-  assertEquals([crowd.terms(), crowd.leaders()], before);
+  assertEquals([crowd.terms(), crowd.leaders()], [terms, leaders]);
 });
 
 Deno.test("the groups of a process that is lost elect one other leader each", async () => {
-  const crowd = new Crowd(200);
-  await crowd.allRest(10_000);
-  const [terms, leaders] = [crowd.terms(), crowd.leaders()];
+  const { crowd, terms, leaders } = await atRest(200);
   const [lost] = crowd.nodes;
   const led = leaders.filter((leader) => leader === lost.id).length;
   crowd.kill(lost);

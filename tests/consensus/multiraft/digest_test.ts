@@ -67,9 +67,7 @@ class Side {
   }
 
   get quiescent(): string[] {
-    return [...this.replicas.values()].filter(({ quiescent }) => quiescent).map(({ group }) =>
-      group
-    );
+    return [...this.replicas.keys()].filter((group) => this.get(group).quiescent);
   }
 
   /** The frames of a kind that were sent since the last call. */
@@ -116,9 +114,8 @@ Deno.test("a leader whose follower goes on to hold fewer quiescent groups wakes 
   const { a, b, beat } = beating(["g1"]);
   b.beats.onBeat("a", beatCodec.decode(beat, "beat"), 10_001);
   const [{ content }] = b.take(FrameKind.beatReply);
-  const hear = (nowMs: number) => {
+  const hear = (nowMs: number) =>
     a.beats.onBeatReply("b", beatCodec.decode(content, "reply"), nowMs);
-  };
   hear(10_002);
   assertEquals(a.quiescent, ["g1", "g2"]);
   hear(10_102);

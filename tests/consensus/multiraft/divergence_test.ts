@@ -5,7 +5,8 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { verdictOn } from "../../../lib/consensus/multiraft/divergence.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
-import { type Node, TestCluster } from "./cluster.ts";
+import { type Node, type TestCluster, withLeader } from "./cluster.ts";
+import { before } from "../storage/hooks.ts";
 
 /** Adds up the lengths of its commands. */
 class Adder implements StateMachine {
@@ -32,21 +33,40 @@ function adder(cluster: TestCluster, node: Node): Adder {
   return cluster.replica(node).machine as unknown as Adder;
 }
 
-async function newCluster(
-  size = 3,
-  quiesceAfterMs = 1_000,
-): Promise<{ cluster: TestCluster; leader: Node }> {
-  const options = { newMachine: () => new Adder(), quiesceAfterMs };
-  const cluster = new TestCluster(size, ["g"], 1, options);
-  return { cluster, leader: await cluster.elected() };
+const newMachine = () => new Adder();
+/** Some commands fill a segment. */
+const SHORT = { newMachine, segmentBytes: 1_000 };
+
+/** Replicas that are level after so many commands. */
+async function newCluster(commands = 0, size = 3, quiesceAfterMs = 1_000) {
+  const made = await withLeader(size, { newMachine, quiesceAfterMs });
+  if (commands > 0) await put(made.cluster, made.leader, commands);
+  await made.cluster.level();
+  return made;
+}
+
+function propose(cluster: TestCluster, node: Node, bytes = 1) {
+  return cluster.replica(node).propose(new Uint8Array(bytes));
 }
 
 async function put(cluster: TestCluster, node: Node, count = 1): Promise<unknown> {
-  const proposals = Array.from(
-    { length: count },
-    () => cluster.replica(node).propose(new Uint8Array(1)),
-  );
+  const proposals = Array.from({ length: count }, () => propose(cluster, node));
   return (await cluster.settle(Promise.all(proposals))).at(-1)!.answer;
+}
+
+/** The state of `wrong` diverges, and the leader applies one more command. */
+async function diverge(cluster: TestCluster, wrong: Node): Promise<void> {
+  adder(cluster, wrong).sum += 1;
+  await put(cluster, cluster.leader()!);
+}
+
+function inDoubt(cluster: TestCluster, leader: Node): Promise<void> {
+  return cluster.until("they disagree", () => cluster.replica(leader).divergence.inDoubt);
+}
+
+function trimmedBeyond(cluster: TestCluster, index: number): Promise<void> {
+  const isTrimmed = () => cluster.every(({ store }) => store.firstIndex() > index);
+  return cluster.until("all logs begin further on", isTrimmed);
 }
 
 /** Waits until a node has ended with `diverged`, and gives the message. */
@@ -62,39 +82,28 @@ async function stopped(cluster: TestCluster, node: Node, withinMs = 3_000): Prom
 }
 
 Deno.test("a follower whose state has diverged stops and names the replicas that agree", async () => {
-  const { cluster, leader } = await newCluster();
-  await put(cluster, leader);
-  await cluster.level();
-  const [wrong, right] = cluster.others(leader);
-  adder(cluster, wrong).sum += 1;
-  await put(cluster, leader);
+  const { cluster, leader, others: [wrong, right] } = await newCluster(1);
+  await diverge(cluster, wrong);
   const message = await stopped(cluster, wrong);
   const names = [leader.id, right.id].sort().join(", ");
-  assertEquals(
-    message,
-    `Cannot go on with g: the state here after entry 3 is not that of ${names}, which agree`,
-  );
+  const state = `the state here after entry 3 is not that of ${names}, which agree`;
+  assertEquals(message, `Cannot go on with g: ${state}`);
   assertEquals(await put(cluster, leader), 3);
 });
 
 Deno.test("a leader whose state has diverged stops, and the others go on with the right one", async () => {
-  const { cluster, leader } = await newCluster();
-  await put(cluster, leader);
-  await cluster.level();
-  adder(cluster, leader).sum += 1;
-  await put(cluster, leader);
+  const { cluster, leader } = await newCluster(1);
+  await diverge(cluster, leader);
   await stopped(cluster, leader);
   assertEquals(await put(cluster, await cluster.elected()), 3);
 });
 
 Deno.test("a busy group compares while it works, not only at its end", async () => {
-  const { cluster, leader } = await newCluster();
-  await cluster.level();
-  const [wrong] = cluster.others(leader);
+  const { cluster, leader, others: [wrong] } = await newCluster();
   adder(cluster, wrong).sum += 1;
   let busy = true;
   const work = (async () => {
-    while (busy) await cluster.replica(leader).propose(new Uint8Array(1));
+    while (busy) await propose(cluster, leader);
   })();
   await stopped(cluster, wrong, 1_000);
   busy = false;
@@ -102,12 +111,8 @@ Deno.test("a busy group compares while it works, not only at its end", async () 
 });
 
 Deno.test("a replica that diverged as a follower answers no client when it is elected", async () => {
-  const { cluster, leader } = await newCluster();
-  await put(cluster, leader);
-  await cluster.level();
+  const { cluster, leader, others: [wrong, sound] } = await newCluster(1);
   await cluster.run(3_000);
-  const [wrong] = cluster.others(leader);
-  const sound = cluster.nodes.find((node) => node !== leader && node !== wrong)!;
   adder(cluster, wrong).sum += 1;
   cluster.replica(leader).transferLeadership(wrong.id);
   await cluster.until("it leads", () => cluster.replica(wrong).isLeader);
@@ -122,16 +127,12 @@ Deno.test("a replica that diverged as a follower answers no client when it is el
 });
 
 Deno.test("a leader that one of two differs from answers no client until the third has decided", async () => {
-  const { cluster, leader } = await newCluster();
-  await put(cluster, leader);
-  await cluster.level();
-  const [wrong, third] = cluster.others(leader);
+  const { cluster, leader, others: [wrong, third] } = await newCluster(1);
   cluster.kill(third);
-  adder(cluster, wrong).sum += 1;
-  await put(cluster, leader);
+  await diverge(cluster, wrong);
   await cluster.run(2_000);
   let answer: unknown = null;
-  cluster.replica(leader).propose(new Uint8Array(1)).then((applied) => answer = applied.answer);
+  propose(cluster, leader).then((applied) => answer = applied.answer);
   await cluster.run(2_000);
   assertEquals(answer, null);
   cluster.restart(third);
@@ -141,16 +142,10 @@ Deno.test("a leader that one of two differs from answers no client until the thi
 });
 
 Deno.test("a leader that is deposed gives no answer that it held back", async () => {
-  const { cluster, leader } = await newCluster();
-  await put(cluster, leader);
-  await cluster.level();
-  const [other] = cluster.others(leader);
-  for (const node of cluster.nodes) {
-    if (node !== leader && node !== other) cluster.kill(node);
-  }
-  adder(cluster, leader).sum += 1;
+  const { cluster, leader, others: [other, third] } = await newCluster(1);
+  cluster.kill(third);
   const replica = cluster.replica(leader);
-  await put(cluster, leader);
+  await diverge(cluster, leader);
   await cluster.until("they differ", () => replica.divergence.isDisputed);
   const refused = assertRejects(() => replica.propose(new Uint8Array(1)), TrilogError, "was lost");
   await cluster.run(50);
@@ -164,10 +159,8 @@ Deno.test("a leader that is deposed gives no answer that it held back", async ()
 });
 
 Deno.test("a new leader shows nothing of its state before that is confirmed", async () => {
-  const { cluster, leader } = await newCluster();
-  await cluster.level();
+  const { cluster, leader, others: [wrong] } = await newCluster();
   await cluster.until("its state is confirmed", () => cluster.replica(leader).divergence.mayShow);
-  const [wrong] = cluster.others(leader);
   adder(cluster, wrong).sum += 1;
   cluster.replica(leader).transferLeadership(wrong.id);
   let shown = false;
@@ -180,27 +173,21 @@ Deno.test("a new leader shows nothing of its state before that is confirmed", as
 });
 
 Deno.test("where no majority agrees the leader stops and says so", async () => {
-  const { cluster, leader } = await newCluster(2);
-  await cluster.level();
-  const [other] = cluster.others(leader);
+  const { cluster, leader, others: [other] } = await newCluster(0, 2);
   adder(cluster, other).sum += 1;
-  const answer = cluster.replica(leader).propose(new Uint8Array(1));
-  answer.catch(() => {});
+  propose(cluster, leader).catch(() => {});
   const message = await stopped(cluster, leader);
   assert(message.endsWith(`is not that of ${other.id}, and no majority agrees on one`), message);
 });
 
 Deno.test("what was answered before the state was in doubt is not taken back, the rest is refused", async () => {
   const { cluster, leader } = await newCluster();
-  await cluster.level();
   await cluster.run(3_000);
   for (const node of cluster.nodes) if (node !== leader) adder(cluster, node).sum += 1;
   assertEquals(await put(cluster, leader), 1);
-  await cluster.scheduler.runUntil(
-    cluster.nowMs + 3_000,
-    () => leader.fatal !== null || cluster.replica(leader).divergence.inDoubt,
-  );
-  const held = cluster.replica(leader).propose(new Uint8Array(1));
+  const isNoticed = () => leader.fatal !== null || cluster.replica(leader).divergence.inDoubt;
+  await cluster.scheduler.runUntil(cluster.nowMs + 3_000, isNoticed);
+  const held = propose(cluster, leader);
   const refused = assertRejects(() => held, TrilogError);
   await stopped(cluster, leader);
   cluster.replica(leader).close();
@@ -208,9 +195,8 @@ Deno.test("what was answered before the state was in doubt is not taken back, th
 });
 
 Deno.test("replicas that restart, or restore a snapshot, agree with those that went on", async () => {
-  const { cluster, leader } = await newCluster();
+  const { cluster, others: [behind] } = await newCluster();
   cluster.segmentBytes = 2_048;
-  const [behind] = cluster.others(leader);
   cluster.kill(behind);
   cluster.reboot(cluster.running);
   await put(cluster, await cluster.elected(), 600);
@@ -239,31 +225,20 @@ Deno.test("when silent voters cannot decide, most of those that answered do", ()
 });
 
 Deno.test("a quiescent group sends no checksums", async () => {
-  const { cluster, leader } = await newCluster();
-  await put(cluster, leader);
-  await cluster.until(
-    "it rests",
-    () => cluster.nodes.every((node) => cluster.replica(node).quiescent),
-  );
+  const { cluster } = await newCluster(1);
+  await cluster.rested();
   let sums = 0;
   for (const node of cluster.nodes) {
-    const { take } = cluster.replica(node).divergence;
-    cluster.replica(node).divergence.take = function (...stated) {
-      sums += 1;
-      return take.apply(this, stated);
-    };
+    before(cluster.replica(node).divergence, "take", () => sums += 1);
   }
   await cluster.run(30_000);
   assertEquals(sums, 0);
 });
 
 Deno.test("a follower with another state does not rest before a quorum has answered it", async () => {
-  const { cluster, leader } = await newCluster(3, 200);
-  await cluster.level();
-  const [wrong, right] = cluster.others(leader);
+  const { cluster, others: [wrong, right] } = await newCluster(0, 3, 200);
   cluster.network.cut(right.id, wrong.id);
-  adder(cluster, wrong).sum += 1;
-  await put(cluster, leader);
+  await diverge(cluster, wrong);
   await cluster.run(2_000);
   assertEquals(wrong.fatal, null);
   cluster.network.heal();
@@ -271,10 +246,8 @@ Deno.test("a follower with another state does not rest before a quorum has answe
 });
 
 Deno.test("a follower that comes back with another state is found before its group rests", async () => {
-  const { cluster, leader } = await newCluster();
-  await put(cluster, leader);
+  const { cluster, others: [wrong] } = await newCluster(1);
   await cluster.run(3_000);
-  const [wrong] = cluster.others(leader);
   cluster.reboot([wrong]);
   await cluster.until("it has the log", () => cluster.replica(wrong).appliedIndex === 2);
   adder(cluster, wrong).sum += 1;
@@ -287,9 +260,8 @@ function silence(cluster: TestCluster, nodes: readonly Node[]): void {
 }
 
 Deno.test("a leader that no member confirms answers after a second, however quiet its group is", async () => {
-  const { cluster, leader } = await newCluster(3, 200);
+  const { cluster, leader, others: [next, other] } = await newCluster(0, 3, 200);
   await cluster.run(1_000);
-  const [next, other] = cluster.others(leader);
   silence(cluster, [leader, other]);
   cluster.replica(leader).transferLeadership(next.id);
   await cluster.until("it leads", () => cluster.replica(next).isLeader);
@@ -298,43 +270,33 @@ Deno.test("a leader that no member confirms answers after a second, however quie
 });
 
 Deno.test("a dispute ends when the member that differs is gone and no other knows the question", async () => {
-  const { cluster, leader } = await newCluster();
-  await cluster.level();
-  const [wrong, silent] = cluster.others(leader);
+  const { cluster, leader, others: [wrong, silent] } = await newCluster();
   silence(cluster, [silent]);
-  adder(cluster, wrong).sum += 1;
-  await put(cluster, leader);
-  await cluster.until("they disagree", () => cluster.replica(leader).divergence.inDoubt);
+  await diverge(cluster, wrong);
+  await inDoubt(cluster, leader);
   cluster.kill(wrong);
   // Each answer that the leader holds back is of another entry, whose state it sums up.
   const held: Promise<unknown>[] = [];
   for (let round = 0; round < 60; round += 1) {
-    held.push(cluster.replica(leader).propose(new Uint8Array(1)));
+    held.push(propose(cluster, leader));
     await cluster.run(100);
   }
   assertEquals((await cluster.settle(Promise.all(held))).length, 60);
 });
 
 /** The third of three replicas is away while the log of the others grows and begins further on. */
-async function withOneBehind(): Promise<{ cluster: TestCluster; leader: Node; others: Node[] }> {
-  const options = { newMachine: () => new Adder(), segmentBytes: 1_000 };
-  const cluster = new TestCluster(3, ["g"], 1, options);
-  const leader = await cluster.elected();
+async function withOneBehind() {
+  const { cluster, leader, others } = await withLeader(3, SHORT);
   await cluster.level();
-  const others = cluster.others(leader);
   cluster.kill(others[1]);
   await putLong(cluster, leader);
-  await cluster.until(
-    "the logs do not reach the third",
-    () => cluster.running.every((node) => cluster.replica(node).store.firstIndex() > 10),
-  );
+  await trimmedBeyond(cluster, 10);
   return { cluster, leader, others };
 }
 
 /** 100 commands of 50 bytes: several segments. */
 async function putLong(cluster: TestCluster, node: Node): Promise<void> {
-  const commands = Array.from({ length: 100 }, () => new Uint8Array(50));
-  for (const one of commands) await cluster.settle(cluster.replica(node).propose(one));
+  for (let count = 0; count < 100; count += 1) await cluster.settle(propose(cluster, node, 50));
 }
 
 for (const leads of ["right", "wrong"] as const) {
@@ -342,9 +304,8 @@ for (const leads of ["right", "wrong"] as const) {
     const { cluster, leader, others: [other, behind] } = await withOneBehind();
     const [right, wrong] = leads === "right" ? [leader, other] : [other, leader];
     adder(cluster, wrong).sum += 1;
-    const held = cluster.replica(leader).propose(new Uint8Array(1));
-    held.catch(() => {});
-    await cluster.until("they disagree", () => cluster.replica(leader).divergence.inDoubt);
+    propose(cluster, leader).catch(() => {});
+    await inDoubt(cluster, leader);
     cluster.restart(behind);
     await stopped(cluster, wrong, 10_000);
     await cluster.level();
@@ -360,7 +321,7 @@ Deno.test("no log begins behind a state that others contradict", async () => {
   const last = cluster.replica(leader).appliedIndex;
   const held: Promise<unknown>[] = [];
   for (let round = 0; round < 100; round += 1) {
-    held.push(cluster.replica(leader).propose(new Uint8Array(50)));
+    held.push(propose(cluster, leader, 50));
     await cluster.run(50);
   }
   assert(cluster.replica(wrong).appliedIndex >= last + 100, "they go on");
@@ -374,9 +335,7 @@ Deno.test("no log begins behind a state that others contradict", async () => {
 });
 
 Deno.test("a trim goes up to the last confirmed state, and on when members answer again", async () => {
-  const options = { newMachine: () => new Adder(), segmentBytes: 1_000 };
-  const cluster = new TestCluster(3, ["g"], 1, { ...options, compaction: "manual" });
-  const leader = await cluster.elected();
+  const { cluster, leader, others } = await withLeader(3, { ...SHORT, compaction: "manual" });
   const replica = cluster.replica(leader);
   const trim = async () => {
     await putLong(cluster, leader);
@@ -388,7 +347,6 @@ Deno.test("a trim goes up to the last confirmed state, and on when members answe
   };
   const [first, wanted] = await trim();
   assertEquals(first, wanted);
-  const others = cluster.others(leader);
   const answers = others.map((node) => cluster.replica(node).divergence.take);
   silence(cluster, others);
   const [still, later] = await trim();
@@ -399,13 +357,12 @@ Deno.test("a trim goes up to the last confirmed state, and on when members answe
 
 /** So many followers run out of room in a burst of commands, and are to make room by a trim. */
 async function trimsWhenFull(followers: number, commandBytes: number): Promise<void> {
-  const options = { newMachine: () => new Adder(), segmentBytes: 5 * commandBytes };
-  const cluster = new TestCluster(3, ["g"], 1, { ...options, compaction: "manual" });
-  const leader = await cluster.elected();
-  const full = cluster.others(leader).slice(0, followers);
+  const settings = { newMachine, segmentBytes: 5 * commandBytes, compaction: "manual" } as const;
+  const { cluster, leader, others } = await withLeader(3, settings);
+  const full = others.slice(0, followers);
   for (let count = 0; count < 40; count += 1) {
     if (count === 30) { for (const node of full) node.disk.fill(0); }
-    cluster.replica(leader).propose(new Uint8Array(commandBytes)).catch(() => {});
+    propose(cluster, leader, commandBytes).catch(() => {});
     await cluster.run(10);
   }
   for (const replica of full.map((node) => cluster.replica(node))) {
@@ -423,9 +380,7 @@ Deno.test("a follower with a full disk has its state confirmed by members that w
   trimsWhenFull(1, 200_000));
 
 Deno.test("a trim that waited when the process ended is asked about again with the next one", async () => {
-  const options = { newMachine: () => new Adder(), segmentBytes: 1_000 };
-  const cluster = new TestCluster(3, ["g"], 1, options);
-  const leader = await cluster.elected();
+  const { cluster, leader } = await withLeader(3, SHORT);
   silence(cluster, cluster.nodes);
   await putLong(cluster, leader);
   await cluster.level();
@@ -434,32 +389,21 @@ Deno.test("a trim that waited when the process ended is asked about again with t
     cluster.reboot([node]);
   }
   await putLong(cluster, await cluster.elected());
-  await cluster.until(
-    "all logs begin further on",
-    () => cluster.running.every((node) => cluster.replica(node).store.firstIndex() > 100),
-  );
+  await trimmedBeyond(cluster, 100);
 });
 
 Deno.test("a trim of each of five replicas waits for a quorum that has the state", async () => {
-  const options = { newMachine: () => new Adder(), segmentBytes: 1_000 };
-  const cluster = new TestCluster(5, ["g"], 1, options);
-  const leader = await cluster.elected();
+  const { cluster, leader } = await withLeader(5, SHORT);
   await putLong(cluster, leader);
-  await cluster.until(
-    "all logs begin further on",
-    () => cluster.running.every((node) => cluster.replica(node).store.firstIndex() > 10),
-  );
+  await trimmedBeyond(cluster, 10);
 });
 
 Deno.test("two replicas that differ wait for the third however long it is away", async () => {
-  const { cluster, leader } = await newCluster();
-  await cluster.level();
-  const [wrong, third] = cluster.others(leader);
+  const { cluster, leader, others: [wrong, third] } = await newCluster();
   cluster.kill(third);
-  adder(cluster, wrong).sum += 1;
-  await put(cluster, leader);
-  await cluster.until("they disagree", () => cluster.replica(leader).divergence.inDoubt);
-  const held = cluster.replica(leader).propose(new Uint8Array(1));
+  await diverge(cluster, wrong);
+  await inDoubt(cluster, leader);
+  const held = propose(cluster, leader);
   await cluster.run(60_000);
   cluster.restart(third);
   await stopped(cluster, wrong);
@@ -467,13 +411,10 @@ Deno.test("two replicas that differ wait for the third however long it is away",
 });
 
 Deno.test("a leader that was stopped hears what the others have answered before it judges itself", async () => {
-  const { cluster, leader } = await newCluster();
-  await cluster.level();
-  const [wrong, late] = cluster.others(leader);
+  const { cluster, leader, others: [wrong, late] } = await newCluster();
   late.process.pause();
-  adder(cluster, wrong).sum += 1;
-  await put(cluster, leader);
-  await cluster.until("they disagree", () => cluster.replica(leader).divergence.inDoubt);
+  await diverge(cluster, wrong);
+  await inDoubt(cluster, leader);
   leader.process.pause();
   await cluster.run(100);
   late.process.resume();

@@ -3,15 +3,10 @@
 import { assertEquals, assertStrictEquals } from "@std/assert";
 import { MessageBodies } from "../../../lib/consensus/multiraft/frames.ts";
 import { messageToWire } from "../../../lib/consensus/raft/message.ts";
-import { type AppendRequest, EntryKind } from "../../../lib/consensus/raft/types.ts";
+import type { AppendRequest } from "../../../lib/consensus/raft/types.ts";
+import { commands } from "../storage/fixtures.ts";
 
-const entries = [4, 5, 6].map((index) => ({
-  index,
-  term: 2,
-  kind: EntryKind.command,
-  timeMs: 0,
-  data: new Uint8Array([index]),
-}));
+const entries = commands(4, 6, 2);
 
 const request: AppendRequest = {
   kind: "append_request",

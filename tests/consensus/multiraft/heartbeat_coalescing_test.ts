@@ -1,37 +1,23 @@
 import { assert, assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { perfectLink } from "../../../lib/tools/sim/network.ts";
-import { type Node, TestCluster } from "./cluster.ts";
+import { TestCluster } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";
 
 const GROUPS = Array.from({ length: 20 }, (_, at) => `g${at}`);
 
 async function quietCluster(seed = 1, quiesceAfterMs = 1_000): Promise<TestCluster> {
   const cluster = new TestCluster(3, GROUPS, seed, { quiesceAfterMs });
-  for (const group of GROUPS) {
-    const leader = await cluster.elected(group);
-    await cluster.put(leader, "first", group);
-  }
-  await cluster.until(
-    "all groups rest",
-    () => everyReplica(cluster, (replica) => replica.quiescent),
-  );
+  for (const group of GROUPS) await cluster.put(await cluster.elected(group), "first", group);
+  await cluster.rested();
   return cluster;
-}
-
-type Replica = ReturnType<TestCluster["replica"]>;
-
-function everyReplica(cluster: TestCluster, holds: (replica: Replica) => boolean): boolean {
-  return cluster.running.every((node) =>
-    GROUPS.every((group) => holds(cluster.replica(node, group)))
-  );
 }
 
 Deno.test("quiescent groups cost a beat per pair of processes and nothing per group", async () => {
   const cluster = await quietCluster();
   const stepsBefore = cluster.scheduler.steps;
   await cluster.run(10_000);
-  assert(everyReplica(cluster, (replica) => replica.quiescent), "all still rest");
+  assert(cluster.every((replica) => replica.quiescent), "all still rest");
   const perSecond = (cluster.scheduler.steps - stepsBefore) / 10;
   // Three tickers of 10 a second, and at most six directions of 10 beats with replies.
   assert(perSecond < 200, `${perSecond} events a second`);
@@ -64,13 +50,8 @@ Deno.test("when a process dies the groups that rested under it elect new leaders
     const led = GROUPS.filter((group) => cluster.leader(group) === victim);
     if (silently) victim.process.pause();
     else cluster.kill(victim);
-    const others = cluster.others(victim);
-    const leads = (node: Node, group: string) => cluster.replica(node, group).isLeader;
-    await cluster.until(
-      "all groups are led by others",
-      () => led.every((group) => others.some((node) => leads(node, group))),
-      3_000,
-    );
+    const untilMs = cluster.nowMs + 3_000;
+    for (const group of led) await cluster.successor(victim, group, untilMs - cluster.nowMs);
     assert(led.length > 0);
   }
 });
@@ -79,11 +60,8 @@ Deno.test("a leader cut off while its groups rest steps down in all of them", as
   const cluster = await quietCluster();
   const victim = cluster.leader("g0")!;
   cluster.isolate(victim);
-  await cluster.until(
-    "it leads nothing",
-    () => GROUPS.every((group) => !cluster.replica(victim, group).isLeader),
-    3_000,
-  );
+  const leadsNothing = () => victim.host.replicas().every(({ isLeader }) => !isLeader);
+  await cluster.until("it leads nothing", leadsNothing, 3_000);
 });
 
 Deno.test("a restarted follower of a quiescent group finds its leader again", async () => {
@@ -92,34 +70,20 @@ Deno.test("a restarted follower of a quiescent group finds its leader again", as
   cluster.kill(follower);
   await cluster.run(1_000);
   cluster.restart(follower);
-  await cluster.until(
-    "all rest again",
-    () => everyReplica(cluster, (replica) => replica.quiescent),
-  );
+  await cluster.rested();
   assertEquals(textOf(cluster.machine(follower, "g0").value), "first");
 });
 
 Deno.test("with lost, repeated and reordered frames quiescent groups stay available", async () => {
   for (let seed = 1; seed <= 5; seed += 1) {
     const cluster = await quietCluster(seed);
-    cluster.network.setOptions({
-      ...perfectLink,
-      loss: 0.2,
-      replay: 0.1,
-      replayDelayMs: 50,
-      reorder: true,
-      delayMs: [0.1, 20],
-    });
+    const link = { loss: 0.2, replay: 0.1, replayDelayMs: 50, reorder: true };
+    cluster.network.setOptions({ ...link, delayMs: [0.1, 20] });
     await cluster.run(5_000);
     cluster.network.setOptions(perfectLink);
-    for (const group of GROUPS) {
-      const leader = await cluster.elected(group);
-      await cluster.put(leader, "second", group);
-    }
-    await cluster.until("all rest", () => everyReplica(cluster, (replica) => replica.quiescent));
-    assert(
-      everyReplica(cluster, ({ machine }) => answerText(machine.query(utf8(""))) === "second"),
-    );
+    for (const group of GROUPS) await cluster.put(await cluster.elected(group), "second", group);
+    await cluster.rested();
+    assert(cluster.every(({ machine }) => answerText(machine.query(utf8(""))) === "second"));
   }
 });
 

@@ -4,25 +4,15 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { messageToWire } from "../../../lib/consensus/raft/message.ts";
 import { FrameKind, quiesceCodec } from "../../../lib/consensus/multiraft/frames.ts";
 import { handOverLeaderships } from "../../../lib/consensus/multiraft/hand_over.ts";
-import { NoDescriptorError } from "../../../lib/consensus/storage/disk.ts";
 import { rejectsWith } from "../../refusals.ts";
-import { type Node, TestCluster } from "./cluster.ts";
+import { TestCluster, withLeader } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";
-
-async function put(cluster: TestCluster, node: Node, text: string, group = "g"): Promise<string> {
-  const applied = await cluster.put(node, text, group);
-  return answerText(applied.answer);
-}
-
-function follower(cluster: TestCluster, group = "g"): Node {
-  return cluster.running.find((node) => !cluster.replica(node, group).isLeader)!;
-}
+import { before, refuseSyncs } from "../storage/hooks.ts";
 
 Deno.test("a command proposed at the leader is applied on every replica, once", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
-  assertEquals(await put(cluster, leader, "a"), "1");
-  assertEquals(await put(cluster, leader, "b"), "2");
+  const { cluster, leader } = await withLeader();
+  assertEquals(answerText((await cluster.put(leader, "a")).answer), "1");
+  assertEquals(answerText((await cluster.put(leader, "b")).answer), "2");
   await cluster.level();
   for (const node of cluster.nodes) {
     assertEquals(textOf(cluster.machine(node).value), "b");
@@ -31,9 +21,8 @@ Deno.test("a command proposed at the leader is applied on every replica, once", 
 });
 
 Deno.test("a replica that has applied an entry is not processed again for that", async () => {
-  const cluster = new TestCluster(1);
-  const leader = await cluster.elected();
-  await put(cluster, leader, "a");
+  const { cluster, leader } = await withLeader(1);
+  await cluster.put(leader, "a");
   const replica = cluster.replica(leader);
   const process = replica.process.bind(replica);
   const applied: number[] = [];
@@ -41,23 +30,20 @@ Deno.test("a replica that has applied an entry is not processed again for that",
     process();
     applied.push(cluster.machine(leader).applied);
   };
-  await put(cluster, leader, "b");
+  await cluster.put(leader, "b");
   assertEquals(applied, [1, 2], "once to write it, and once after the sync");
 });
 
 Deno.test("a follower refuses a command and names the leader's address", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
+  const { cluster, leader } = await withLeader();
   await cluster.level();
-  const refused = cluster.replica(follower(cluster)).propose(utf8("x"));
+  const refused = cluster.replica(cluster.others(leader)[0]).propose(utf8("x"));
   const error = await rejectsWith("not_leader", () => cluster.settle(refused));
   assertEquals(error.leader, `${leader.id}:1`);
 });
 
 Deno.test("a command of a leader that is deposed within the turn in which it was elected has an end", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
-  const [node, third] = cluster.others(leader);
+  const { cluster, leader, others: [node, third] } = await withLeader();
   await cluster.level();
   // With it the node would campaign again soon.
   cluster.network.announcesEnds = false;
@@ -80,18 +66,14 @@ Deno.test("a command of a leader that is deposed within the turn in which it was
   const proposed = replica.propose(utf8("a"));
   const round = { commit: 0, round: 1, leaseMs: 0, synced: 0 };
   const envelope = { from: third.id, to: node.id, term: raft.term + 1 };
-  replica.step({
-    kind: "message",
-    message: { kind: "heartbeat_request", ...envelope, ...round },
-  });
+  replica.step({ kind: "message", message: { kind: "heartbeat_request", ...envelope, ...round } });
   await rejectsWith("outcome_unknown", () => cluster.settle(proposed, 1_000));
 });
 
 Deno.test("a read barrier on any replica includes what was committed before it", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
+  const { cluster, leader } = await withLeader();
   for (let round = 0; round < 20; round += 1) {
-    await put(cluster, leader, `v${round}`);
+    await cluster.put(leader, `v${round}`);
     for (const node of cluster.nodes) {
       await cluster.settle(cluster.replica(node).readBarrier());
       assertEquals(textOf(cluster.machine(node).query()), `v${round}`);
@@ -100,8 +82,7 @@ Deno.test("a read barrier on any replica includes what was committed before it",
 });
 
 Deno.test("many commands of one turn share their syncs", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
+  const { cluster, leader } = await withLeader();
   const replica = cluster.replica(leader);
   const stepsBefore = cluster.scheduler.steps;
   const all = Array.from({ length: 500 }, (_, at) => replica.propose(utf8(`${at}`)));
@@ -112,12 +93,10 @@ Deno.test("many commands of one turn share their syncs", async () => {
 
 Deno.test("after kill -9 of everything at once nothing acknowledged is missing", async () => {
   const cluster = new TestCluster(3);
-  let leader = await cluster.elected();
   for (let round = 0; round < 5; round += 1) {
-    for (let at = 0; at < 10; at += 1) await put(cluster, leader, `${round}.${at}`);
-    cluster.reboot(cluster.nodes, "power");
-    leader = await cluster.elected();
-    await cluster.level();
+    const leader = await cluster.elected();
+    for (let at = 0; at < 10; at += 1) await cluster.put(leader, `${round}.${at}`);
+    await cluster.recover("power");
     for (const node of cluster.nodes) {
       assertEquals(cluster.machine(node).applied, (round + 1) * 10);
       assertEquals(textOf(cluster.machine(node).value), `${round}.9`);
@@ -126,24 +105,20 @@ Deno.test("after kill -9 of everything at once nothing acknowledged is missing",
 });
 
 Deno.test("a leader cut off answers what it had accepted with an unknown outcome", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
+  const { cluster, leader } = await withLeader();
   cluster.isolate(leader);
   const doomed = cluster.replica(leader).propose(utf8("doomed"));
   await rejectsWith("outcome_unknown", () => cluster.settle(doomed));
-  const others = () => cluster.others(leader);
-  const next = () => others().find((node) => cluster.replica(node).isLeader);
-  await cluster.until("another leads", () => next() !== undefined);
-  assertEquals(await put(cluster, next()!, "kept"), "1");
+  const { answer } = await cluster.put(await cluster.successor(leader), "kept");
+  assertEquals(answerText(answer), "1");
   cluster.network.heal();
   await cluster.level();
   assertEquals(textOf(cluster.machine(leader).value), "kept");
 });
 
 Deno.test("a killed leader is replaced within a few heartbeats by the unreachable hint", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
-  await put(cluster, leader, "a");
+  const { cluster, leader } = await withLeader();
+  await cluster.put(leader, "a");
   const diedAtMs = cluster.nowMs;
   cluster.kill(leader);
   const next = await cluster.elected();
@@ -153,11 +128,9 @@ Deno.test("a killed leader is replaced within a few heartbeats by the unreachabl
 });
 
 Deno.test("a follower that missed little catches up from the log", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
-  const late = follower(cluster);
+  const { cluster, leader, others: [late] } = await withLeader();
   cluster.kill(late);
-  for (let at = 0; at < 50; at += 1) await put(cluster, leader, `${at}`);
+  for (let at = 0; at < 50; at += 1) await cluster.put(leader, `${at}`);
   cluster.restart(late);
   await cluster.level();
   assertEquals(cluster.machine(late).applied, 50);
@@ -165,12 +138,10 @@ Deno.test("a follower that missed little catches up from the log", async () => {
 });
 
 Deno.test("a follower that missed more than the log holds is sent a snapshot", async () => {
-  const cluster = new TestCluster(3, ["g"], 1, { segmentBytes: 4_096 });
-  const leader = await cluster.elected();
-  const late = follower(cluster);
+  const { cluster, leader, others: [late] } = await withLeader(3, { segmentBytes: 4_096 });
   cluster.kill(late);
   const big = "x".repeat(500);
-  for (let at = 0; at < 100; at += 1) await put(cluster, leader, big + at);
+  for (let at = 0; at < 100; at += 1) await cluster.put(leader, big + at);
   assert(cluster.replica(leader).store.firstIndex() > 50, "the log was trimmed");
   cluster.restart(late);
   await cluster.level();
@@ -182,28 +153,20 @@ Deno.test("a follower that missed more than the log holds is sent a snapshot", a
 });
 
 Deno.test("a snapshot transfer survives loss and goes on where it stopped", async () => {
-  const cluster = new TestCluster(3, ["g"], 3, { segmentBytes: 64 * 1024 });
-  const leader = await cluster.elected();
-  const late = follower(cluster);
+  const { cluster, leader, others: [late] } = await withLeader(3, {}, 3);
   cluster.kill(late);
   const big = "y".repeat(900_000);
-  for (let at = 0; at < 4; at += 1) await put(cluster, leader, big + at);
-  cluster.network.setOptions({
-    loss: 0.3,
-    replay: 0.1,
-    replayDelayMs: 20,
-    reorder: true,
-    delayMs: [1, 5],
-  });
+  for (let at = 0; at < 4; at += 1) await cluster.put(leader, big + at);
+  const link = { loss: 0.3, replay: 0.1, replayDelayMs: 20, reorder: true };
+  cluster.network.setOptions({ ...link, delayMs: [1, 5] });
   cluster.restart(late);
   await cluster.until("it is level", () => cluster.machine(late).applied === 4, 60_000);
   assertEquals(textOf(cluster.machine(late).value), big + "3");
 });
 
 Deno.test("a new node becomes a learner, catches up and votes after a joint change", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
-  await put(cluster, leader, "before");
+  const { cluster, leader } = await withLeader();
+  await cluster.put(leader, "before");
   const fresh = cluster.add("n4");
   const nodes = { ...cluster.membership.nodes, n4: { name: "n4", address: "n4:1" } };
   const voters = cluster.membership.voters;
@@ -211,46 +174,33 @@ Deno.test("a new node becomes a learner, catches up and votes after a joint chan
   await cluster.settle(replica.changeMembers({ voters, learners: ["n4"], nodes }));
   await cluster.until("the learner has all", () => cluster.machine(fresh).applied === 1);
   await cluster.settle(replica.changeMembers({ voters: [...voters, "n4"], learners: [], nodes }));
-  await cluster.until(
-    "it votes",
-    () => cluster.replica(fresh).raft.membership.voters.includes("n4"),
-  );
+  const { raft } = cluster.replica(fresh);
+  await cluster.until("it votes", () => raft.membership.voters.includes("n4"));
 });
 
 Deno.test("handing leadership over leaves no gap", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
-  await put(cluster, leader, "a");
+  const { cluster, leader } = await withLeader();
+  await cluster.put(leader, "a");
   await cluster.level();
   const [first, next] = cluster.others(leader).map(({ id }) => id);
   assertEquals(handOverLeaderships(leader.host.replicas(), () => false), []);
   const begun = handOverLeaderships(leader.host.replicas(), (id) => id !== first);
   assertEquals(begun.map(({ to }) => to), [next], "a voter that is gone gets none");
   const startMs = cluster.nowMs;
-  await cluster.until("another leads", () => {
-    const now = cluster.leader();
-    return now !== undefined && now !== leader;
-  });
+  await cluster.successor(leader);
   assert(cluster.nowMs - startMs < 100);
 });
 
 Deno.test("no leadership is handed to a process that hangs while another voter answers", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
-  await put(cluster, leader, "a");
+  const { cluster, leader, others } = await withLeader();
+  await cluster.put(leader, "a");
   await cluster.level();
-  const others = cluster.others(leader);
   for (const hung of others) {
     cluster.network.cut(hung.id, leader.id);
     await cluster.run(200);
-    const replica = cluster.replica(leader);
-    const status = replica.status();
-    const replicas = [{
-      isLeader: true,
-      status: () => status,
-      transferLeadership() {},
-    }];
-    const [begun] = handOverLeaderships(replicas, () => true);
+    const status = cluster.replica(leader).status();
+    const replica = { isLeader: true, status: () => status, transferLeadership() {} };
+    const [begun] = handOverLeaderships([replica], () => true);
     assert(begun.to !== hung.id, `${hung.id} hangs`);
     cluster.network.heal();
     await cluster.run(200);
@@ -258,9 +208,8 @@ Deno.test("no leadership is handed to a process that hangs while another voter a
 });
 
 Deno.test("a full disk refuses commands, serves reads, and resumes by itself", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
-  await put(cluster, leader, "a");
+  const { cluster, leader } = await withLeader();
+  await cluster.put(leader, "a");
   for (const node of cluster.nodes) node.disk.fill(1_000);
   const replica = cluster.replica(leader);
   const stuck = replica.propose(utf8("z".repeat(10_000)));
@@ -269,16 +218,14 @@ Deno.test("a full disk refuses commands, serves reads, and resumes by itself", a
   for (const node of cluster.nodes) node.disk.setCapacity(null);
   await cluster.settle(stuck.catch(() => null));
   const next = await cluster.elected();
-  await put(cluster, next, "after");
+  await cluster.put(next, "after");
   await cluster.level();
-  assertEquals(textOf(cluster.machine(follower(cluster)).value), "after");
+  assertEquals(textOf(cluster.machine(cluster.others(next)[0]).value), "after");
 });
 
 Deno.test("where entries wait for room at a majority a leader comes with the room", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
-  await put(cluster, leader, "a");
-  const others = cluster.others(leader);
+  const { cluster, leader, others } = await withLeader();
+  await cluster.put(leader, "a");
   for (const { disk } of others) disk.fill(0);
   cluster.replica(leader).propose(utf8("z".repeat(3_000))).catch(() => {});
   await cluster.until("both wait", () => others.every((node) => cluster.replica(node).diskFull));
@@ -288,18 +235,16 @@ Deno.test("where entries wait for room at a majority a leader comes with the roo
   assertEquals(cluster.leader(), undefined);
   for (const { disk } of others) disk.setCapacity(null);
   await cluster.until("there is a leader", () => cluster.leader() !== undefined, 2_000);
-  await put(cluster, cluster.leader()!, "after");
+  await cluster.put(cluster.leader()!, "after");
   await cluster.level();
 });
 
 Deno.test("a follower whose disk stays full needs no more memory from hour to hour", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
-  const full = follower(cluster);
-  await put(cluster, leader, "a");
+  const { cluster, leader, others: [full] } = await withLeader();
+  await cluster.put(leader, "a");
   await cluster.level();
   full.disk.fill(0);
-  await put(cluster, leader, "z".repeat(3_000));
+  await cluster.put(leader, "z".repeat(3_000));
   await cluster.run(60_000);
   assert(cluster.replica(full).diskFull);
   const { raft } = cluster.replica(full) as unknown as {
@@ -314,24 +259,12 @@ Deno.test("a follower whose disk stays full needs no more memory from hour to ho
 Deno.test("a sync that finds its file in use, and no descriptor, follows in the background", async () => {
   const cluster = new TestCluster(1);
   const [node] = cluster.nodes;
-  const open = node.disk.open.bind(node.disk);
-  let refused = 0;
-  let isOut = false;
-  node.disk.open = (path, mode) => {
-    const file = open(path, mode);
-    const syncNow = file.syncNow.bind(file);
-    file.syncNow = () => {
-      if (!isOut) return syncNow();
-      refused += 1;
-      throw new NoDescriptorError("sync", path, null);
-    };
-    return file;
-  };
+  const shortage = refuseSyncs(node.disk);
   cluster.reboot([node]);
   await cluster.elected();
-  isOut = true;
-  for (const value of ["a", "b", "c"]) await put(cluster, node, value);
-  assert(refused > 0, "it was tried");
+  shortage.isOn = true;
+  for (const value of ["a", "b", "c"]) await cluster.put(node, value);
+  assert(shortage.refused > 0, "it was tried");
 });
 
 Deno.test("a host whose disk has failed says so once, and then every group can be closed", async () => {
@@ -345,11 +278,8 @@ Deno.test("a host whose disk has failed says so once, and then every group can b
   const refused = replicas.map((replica) =>
     assertRejects(() => replica.propose(utf8("a")), TrilogError)
   );
-  await assertRejects(
-    () => cluster.until("the disk fails", () => node.fatal !== null),
-    TrilogError,
-    "Cannot sync g",
-  );
+  const fails = () => cluster.until("the disk fails", () => node.fatal !== null);
+  await assertRejects(fails, TrilogError, "Cannot sync g");
   node.host.stop();
   await Promise.all(refused);
   assertEquals([...node.host.replicas()], []);
@@ -360,13 +290,13 @@ Deno.test("a frame for a group that is not here reaches no other group", async (
   for (const group of cluster.groups) await cluster.elected(group);
   const [node] = cluster.nodes;
   const terms = () => cluster.groups.map((group) => cluster.replica(node, group).raft.term);
-  const before = terms();
+  const former = terms();
   const term = 99;
   const rest = { round: 1, leaseMs: 0, commit: 0, synced: 0 };
   const message = { kind: "heartbeat_request", from: "n2", to: node.id, term, ...rest } as const;
   node.host.frame("n2", "nowhere", messageToWire(message));
   await cluster.run(100);
-  assertEquals([terms(), node.host.refused.unknownGroup], [before, 1]);
+  assertEquals([terms(), node.host.refused.unknownGroup], [former, 1]);
 });
 
 Deno.test("a request for rest of a group that is not here is answered: its replica is gone", async () => {
@@ -374,11 +304,9 @@ Deno.test("a request for rest of a group that is not here is answered: its repli
   await cluster.elected();
   const [node, other] = cluster.nodes;
   const gone: string[] = [];
-  const frame = other.host.frame.bind(other.host);
-  other.host.frame = (from, group, body) => {
+  before(other.host, "frame", (from, group, body) => {
     if ((body as [number, unknown])[0] === FrameKind.gone) gone.push(`${group} at ${from}`);
-    frame(from, group, body);
-  };
+  });
   const rest = quiesceCodec.encode({ term: 1, lastIndex: 1 });
   node.host.frame(other.id, "nowhere", [FrameKind.quiesce, rest]);
   await cluster.run(100);
@@ -386,28 +314,16 @@ Deno.test("a request for rest of a group that is not here is answered: its repli
 });
 
 Deno.test("attack: one message of an absurd term, after which no node could ever lead again", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
-  await put(cluster, leader, "a");
-  const other = follower(cluster);
-  const { term } = cluster.replica(leader).raft;
-  const request = (term: number) => ({
-    kind: "vote_request" as const,
-    from: other.id,
-    to: leader.id,
-    term,
-    last: { index: 99, term: 1 },
-    preVote: false,
-    transfer: true,
-  });
-  for (const leap of [2 ** 24 + 1, Number.MAX_SAFE_INTEGER - term]) {
-    const message = messageToWire(request(term + leap));
-    leader.host.frame(other.id, "g", message);
-    assertEquals([cluster.replica(leader).raft.term, cluster.replica(leader).isLeader], [
-      term,
-      true,
-    ]);
+  const { cluster, leader, others: [other] } = await withLeader();
+  await cluster.put(leader, "a");
+  const { raft } = cluster.replica(leader);
+  const { term } = raft;
+  const envelope = { kind: "vote_request", from: other.id, to: leader.id } as const;
+  const request = { ...envelope, last: { index: 99, term: 1 }, preVote: false, transfer: true };
+  for (const absurd of [term + 2 ** 24 + 1, Number.MAX_SAFE_INTEGER]) {
+    leader.host.frame(other.id, "g", messageToWire({ ...request, term: absurd }));
+    assertEquals([raft.term, raft.role], [term, "leader"]);
   }
   assertEquals(leader.host.refused.malformed, 2);
-  await put(cluster, leader, "b");
+  await cluster.put(leader, "b");
 });

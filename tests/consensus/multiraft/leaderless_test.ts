@@ -1,7 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { FrameKind, quiesceCodec } from "../../../lib/consensus/multiraft/frames.ts";
-import { type Node, TestCluster } from "./cluster.ts";
+import { type Node, TestCluster, withLeader } from "./cluster.ts";
 
 const GROUPS = ["g0", "g1", "g2"];
 
@@ -15,18 +15,8 @@ async function oneGroupEach(seed = 1): Promise<TestCluster> {
     if (leader !== wanted) cluster.replica(leader, group).transferLeadership(wanted.id);
     await cluster.until(`${wanted.id} leads ${group}`, () => leads(cluster, wanted, group));
   }
-  await allRest(cluster);
+  await cluster.rested();
   return cluster;
-}
-
-async function allRest(cluster: TestCluster): Promise<void> {
-  await cluster.until(
-    "all groups rest",
-    () =>
-      cluster.running.every((node) =>
-        GROUPS.every((group) => cluster.replica(node, group)?.quiescent !== false)
-      ),
-  );
 }
 
 function leads(cluster: TestCluster, node: Node, group: string): boolean {
@@ -42,15 +32,8 @@ async function closeInSilence(cluster: TestCluster, node: Node, group: string): 
   cluster.network.heal();
 }
 
-async function electsAnother(cluster: TestCluster, former: Node, group = "g0"): Promise<void> {
-  const others = cluster.running.filter((node) => node !== former);
-  await cluster.until(
-    `${group} has another leader`,
-    () => others.some((node) => leads(cluster, node, group)),
-    3_000,
-  );
-  const leader = others.find((node) => leads(cluster, node, group))!;
-  await cluster.put(leader, "second", group);
+async function electsAnother(cluster: TestCluster, former: Node): Promise<void> {
+  await cluster.put(await cluster.successor(former, "g0", 3_000), "second", "g0");
 }
 
 function othersKeptTheirLeaders(cluster: TestCluster): void {
@@ -93,7 +76,7 @@ Deno.test("a quiescent leader's process that returns before it is missed leaves 
     const leader = await cluster.elected(group);
     await cluster.settle(cluster.replica(leader, group).propose(utf8("second")), 3_000);
   }
-  await allRest(cluster);
+  await cluster.rested();
 });
 
 Deno.test("followers notice missing beats while other frames of the process arrive", async () => {
@@ -111,7 +94,7 @@ Deno.test("followers notice that a beat no longer names one of several groups", 
   const [former, second] = cluster.nodes;
   cluster.replica(second, "g1").transferLeadership(former.id);
   await cluster.until("one node leads two groups", () => leads(cluster, former, "g1"));
-  await allRest(cluster);
+  await cluster.rested();
   await closeInSilence(cluster, former, "g0");
   await electsAnother(cluster, former);
   assert(leads(cluster, former, "g1"), "the other group keeps its leader");
@@ -133,21 +116,14 @@ Deno.test("a group does not rest on a follower whose replica is gone, and wakes 
     else follower.host.close("g0");
     await cluster.until("its leader wakes", () => !cluster.replica(leader, "g0").quiescent, 1_000);
     await cluster.run(1_000);
-    const wakes = countWakes(cluster, "g1");
+    const sinceMs = cluster.nowMs;
     await cluster.run(5_000);
     assert(!cluster.replica(leader, "g0").quiescent, "it stays awake");
     assert(leads(cluster, leader, "g0"), "a majority is left");
-    assertEquals(wakes(), 0);
+    assert(cluster.every(({ group, awakeSinceMs }) => group !== "g1" || awakeSinceMs <= sinceMs));
     await cluster.put(leader, "second", "g0");
   }
 });
-
-/** How often replicas of a group were seen to wake since the call, looked at every tick. */
-function countWakes(cluster: TestCluster, group: string): () => number {
-  const since = cluster.nowMs;
-  return () =>
-    cluster.running.filter((node) => cluster.replica(node, group).awakeSinceMs > since).length;
-}
 
 Deno.test("a process without the group answers a request for rest", async () => {
   const cluster = await oneGroupEach();
@@ -157,12 +133,7 @@ Deno.test("a process without the group answers a request for rest", async () => 
   await closeInSilence(cluster, follower, "g0");
   await cluster.run(3_000);
   assert(!cluster.replica(leader, "g0").quiescent, "the leader stays awake");
-  assert(
-    GROUPS.slice(1).every((group) =>
-      cluster.nodes.every((node) => cluster.replica(node, group).quiescent)
-    ),
-    "the other groups rest",
-  );
+  assert(cluster.every(({ group, quiescent }) => group === "g0" || quiescent), "the others rest");
 });
 
 Deno.test("members rest again under a new leader after a quiescent leader was removed", async () => {
@@ -170,14 +141,11 @@ Deno.test("members rest again under a new leader after a quiescent leader was re
   const [former, ...others] = cluster.nodes;
   const { nodes } = cluster.membership;
   const voters = others.map(({ id }) => id);
-  await cluster.settle(
-    cluster.replica(former, "g0").changeMembers({ voters, learners: [], nodes }),
-  );
+  const target = { voters, learners: [], nodes };
+  await cluster.settle(cluster.replica(former, "g0").changeMembers(target));
   await electsAnother(cluster, former);
-  await cluster.until(
-    "those that stayed rest",
-    () => others.every((node) => cluster.replica(node, "g0").quiescent),
-  );
+  const rest = () => others.every((node) => cluster.replica(node, "g0").quiescent);
+  await cluster.until("those that stayed rest", rest);
 });
 
 Deno.test("a request for rest that one follower misses leaves the group with a leader", async () => {
@@ -190,17 +158,15 @@ Deno.test("a request for rest that one follower misses leaves the group with a l
     cluster.network.cut(leader.id, follower.id);
     await cluster.run(60);
     cluster.network.heal();
-    await allRest(cluster);
+    await cluster.rested();
     assert(leads(cluster, leader, "g0"), "the leader stays");
     await cluster.put(leader, "third", "g0");
   }
 });
 
 Deno.test("a leader that asks a process without the replica to be quiescent learns that it is gone", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
+  const { cluster, leader, others: [follower] } = await withLeader();
   await cluster.level();
-  const [follower] = cluster.others(leader);
   const stateOf = () =>
     cluster.replica(leader).status().progress.find(({ id }) => id === follower.id)!.state;
   assertEquals(stateOf(), "replicate");

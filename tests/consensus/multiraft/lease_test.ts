@@ -4,14 +4,17 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { GroupService } from "../../../lib/consensus/node/group_service.ts";
 import { rejectsWith } from "../../refusals.ts";
-import { type Node, TestCluster, TIMING } from "./cluster.ts";
+import { type Node, TestCluster, TIMING, withLeader } from "./cluster.ts";
 import { answerText } from "./answer_text.ts";
 
 const LEASE = { leaseMs: 200, clockErrorRatio: 0.01 };
 const NOTHING = new Uint8Array(0);
 
-function leasedCluster(size = 3, seed = 1): TestCluster {
-  return new TestCluster(size, ["g"], seed, { lease: LEASE });
+/** A cluster with leases whose register holds `value`. */
+async function leased(value: string, size = 3, seed = 1) {
+  const made = await withLeader(size, { lease: LEASE }, seed);
+  await made.cluster.put(made.leader, value);
+  return made;
 }
 
 /** The service of a node's process as it is now. */
@@ -33,17 +36,13 @@ async function read(cluster: TestCluster, node: Node, deadlineMs = 4_000): Promi
 }
 
 async function electedBut(cluster: TestCluster, old: Node): Promise<Node> {
-  await cluster.until(
-    "another leader may answer alone",
-    () => cluster.nodes.some((node) => node !== old && cluster.replica(node).mayAnswerAlone),
-  );
-  return cluster.nodes.find((node) => node !== old && cluster.replica(node).mayAnswerAlone)!;
+  const found = () => cluster.others(old).find((node) => cluster.replica(node).mayAnswerAlone);
+  await cluster.until("another leader may answer alone", () => found() !== undefined);
+  return found()!;
 }
 
 Deno.test("a read under a lease costs no message and no time", async () => {
-  const cluster = leasedCluster();
-  const leader = await cluster.elected();
-  await cluster.put(leader, "blue");
+  const { cluster, leader } = await leased("blue");
   await cluster.run(20);
   const service = serviceOf(cluster, leader);
   const sent = () => cluster.nodes.reduce((sum, node) => sum + node.framesSent, 0);
@@ -64,26 +63,19 @@ Deno.test("a read under a lease costs no message and no time", async () => {
 });
 
 Deno.test("a follower names the leader and answers nothing", async () => {
-  const cluster = leasedCluster();
-  const leader = await cluster.elected();
-  await cluster.put(leader, "blue");
+  const { cluster, leader } = await leased("blue");
   await cluster.level();
   for (const node of cluster.others(leader)) {
     const service = serviceOf(cluster, node);
     const error = await assertRejects(() => cluster.settle(service.query(NOTHING)), TrilogError);
     assertEquals([error.code, error.leader], ["not_leader", `${leader.id}:1`]);
-    assertEquals(
-      answerText(await cluster.settle(service.query(NOTHING, true))),
-      "blue",
-      "stale is stale",
-    );
+    const stale = await cluster.settle(service.query(NOTHING, true));
+    assertEquals(answerText(stale), "blue", "stale is stale");
   }
 });
 
 Deno.test("a leader that is cut off answers until its lease is over, then says unavailable", async () => {
-  const cluster = leasedCluster();
-  const leader = await cluster.elected();
-  await cluster.put(leader, "blue");
+  const { cluster, leader } = await leased("blue");
   await cluster.run(500);
   cluster.isolate(leader);
   const cutMs = cluster.nowMs;
@@ -96,18 +88,14 @@ Deno.test("a leader that is cut off answers until its lease is over, then says u
 
 Deno.test("a leader paused for twice the timeout never answers with an old value", async () => {
   for (let seed = 1; seed <= 10; seed += 1) {
-    const cluster = leasedCluster(3, seed);
-    const old = await cluster.elected();
-    await cluster.put(old, "old");
+    const { cluster, leader: old } = await leased("old", 3, seed);
     const service = serviceOf(cluster, old);
     await cluster.run(100);
     old.process.pause();
     const pausedMs = cluster.nowMs;
     const next = await electedBut(cluster, old);
     await cluster.put(next, "new");
-    await cluster.run(
-      Math.max(0, 2 * TIMING.electionTimeoutMs + pausedMs - cluster.nowMs),
-    );
+    await cluster.run(Math.max(0, 2 * TIMING.electionTimeoutMs + pausedMs - cluster.nowMs));
     assert(cluster.replica(old).isLeader, "it does not know better yet");
     old.process.resume();
     // The very first thing that it does after the pause is to answer this read.
@@ -120,9 +108,7 @@ Deno.test("a leader paused for twice the timeout never answers with an old value
 
 Deno.test("a jump of the wall clock neither lengthens nor shortens a lease", async () => {
   for (const jumpMs of [-3_600_000, 3_600_000]) {
-    const cluster = leasedCluster();
-    const leader = await cluster.elected();
-    await cluster.put(leader, "old");
+    const { cluster, leader } = await leased("old");
     await cluster.run(100);
     leader.clock.jumpWall(jumpMs);
     assertEquals(await read(cluster, leader), "old");
@@ -136,14 +122,11 @@ Deno.test("a jump of the wall clock neither lengthens nor shortens a lease", asy
 
 Deno.test("nothing is committed anywhere while an old leader may still answer alone", async () => {
   for (let seed = 1; seed <= 10; seed += 1) {
-    const cluster = leasedCluster(5, seed);
-    const old = await cluster.elected();
-    await cluster.put(old, "old");
+    const { cluster, leader: old } = await leased("old", 5, seed);
     await cluster.run(100);
     cluster.isolate(old);
     // The others hear of it at once, so that their election comes before the lease is over.
-    for (const node of cluster.nodes) {
-      if (node === old) continue;
+    for (const node of cluster.others(old)) {
       cluster.replica(node).step({ kind: "peer_unreachable", peer: old.id });
     }
     const known = cluster.replica(old).raft.commitIndex;
@@ -162,8 +145,7 @@ Deno.test("nothing is committed anywhere while an old leader may still answer al
 });
 
 Deno.test("after a restart a node waits for the longest lease that it may have forgotten", async () => {
-  const cluster = leasedCluster();
-  await cluster.elected();
+  const { cluster } = await withLeader(3, { lease: LEASE });
   cluster.reboot(cluster.nodes);
   const startedMs = cluster.nowMs;
   const leader = await cluster.elected();
@@ -172,8 +154,7 @@ Deno.test("after a restart a node waits for the longest lease that it may have f
 });
 
 Deno.test("a leader without a lease asks a quorum, and answers nothing where none hears it", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
+  const { cluster, leader } = await withLeader();
   await cluster.put(leader, "old");
   assertEquals(cluster.replica(leader).mayAnswerAlone, false);
   assertEquals(await read(cluster, leader), "old");
@@ -182,9 +163,7 @@ Deno.test("a leader without a lease asks a quorum, and answers nothing where non
 });
 
 Deno.test("what is committed and not yet applied keeps the leader from answering", async () => {
-  const cluster = leasedCluster();
-  const leader = await cluster.elected();
-  await cluster.put(leader, "old");
+  const { cluster, leader } = await leased("old");
   const replica = cluster.replica(leader);
   const writing = replica.propose(utf8("new"));
   await cluster.until("it is committed", () => replica.raft.commitIndex > replica.appliedIndex);

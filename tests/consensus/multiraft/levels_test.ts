@@ -1,5 +1,4 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
 import { record, since, whole } from "../../../lib/base/codec.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL, levelOf } from "../../../lib/base/levels.ts";
@@ -12,17 +11,12 @@ import {
 } from "../../../lib/consensus/raft/membership.ts";
 import { AppliedState } from "../../../lib/consensus/multiraft/applied_state.ts";
 import { LATER_TERMS } from "../../../lib/consensus/storage/first_terms.ts";
-import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { Register } from "./cluster.ts";
 import { throwsWith } from "../../refusals.ts";
+import { before } from "../storage/hooks.ts";
+import { change, command, membershipOf } from "../storage/fixtures.ts";
 
-const membership = {
-  voters: ["a", "b"],
-  outgoing: [],
-  learners: [],
-  learnersNext: [],
-  nodes: { a: { name: "a", address: "a:1" }, b: { name: "b", address: "b:1" } },
-};
+const membership = membershipOf("a", "b");
 
 const thing = record<{ size: number; limit: number; age: number }>({
   size: whole,
@@ -60,42 +54,24 @@ Deno.test("a level is kept by changes of members, and never lowered", () => {
 });
 
 Deno.test("a machine gets the level that is in force where an entry lies", () => {
-  const levels: number[] = [];
-  const machine = new class extends Register {
-    override apply(command: Uint8Array, context?: { level?: number }): Uint8Array {
-      levels.push(context!.level!);
-      return super.apply(command);
-    }
-  }();
+  const machine = new Register();
   const meta = { last: { index: 7, term: 1 }, timeMs: 0, membership: atLevel(membership, 2) };
   const state = new AppliedState(machine, meta);
-  state.take({ index: 8, term: 1, timeMs: 0, kind: EntryKind.command, data: utf8("x") });
-  const data = encodeMembership(membership);
-  state.take({ index: 9, term: 1, timeMs: 0, kind: EntryKind.membership, data });
-  state.take({ index: 10, term: 1, timeMs: 0, kind: EntryKind.command, data: utf8("y") });
-  assertEquals(levels, [2, 1]);
+  state.take(command(8, 1));
+  state.take(change(9, 1, membership));
+  state.take(command(10, 1));
+  assertEquals(machine.levels, [2, 1]);
 });
 
 Deno.test("a machine learns which entries the first release wrote", () => {
-  const found: boolean[] = [];
-  const machine = new class extends Register {
-    override apply(command: Uint8Array, context?: { isOfFirstRelease?: boolean }): Uint8Array {
-      found.push(context!.isOfFirstRelease!);
-      return super.apply(command);
-    }
-  }();
-  const meta = { last: { index: 0, term: 0 }, timeMs: 0, membership };
-  const state = new AppliedState(machine, meta);
+  const found: unknown[] = [];
+  const machine = new Register();
+  before(machine, "apply", (_, context) => found.push(context?.isOfFirstRelease));
+  const state = new AppliedState(machine, { last: { index: 0, term: 0 }, timeMs: 0, membership });
   for (
-    const [at, [term, present]] of [[3, 3], [3, LATER_TERMS + 3], [
-      LATER_TERMS + 4,
-      LATER_TERMS + 4,
-    ]].entries()
+    const [term, present] of [[3, 3], [3, LATER_TERMS + 3], [LATER_TERMS + 4, LATER_TERMS + 4]]
   ) {
-    state.take(
-      { index: at + 1, term, timeMs: 0, kind: EntryKind.command, data: utf8("x") },
-      present,
-    );
+    state.take(command(state.index + 1, term), present);
   }
   assertEquals(found, [false, true, false]);
 });

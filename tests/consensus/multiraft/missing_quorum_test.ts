@@ -1,10 +1,8 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { TestCluster } from "./cluster.ts";
+import { withLeader } from "./cluster.ts";
 
 Deno.test("a group without a majority names the members that are missing, and none once they are back", async () => {
-  const cluster = new TestCluster(3);
-  const leader = await cluster.elected();
-  const others = cluster.others(leader);
+  const { cluster, leader, others } = await withLeader();
   assertEquals(cluster.replica(leader).missingQuorum(), null);
   for (const node of others) cluster.kill(node);
   await cluster.run(14_000);

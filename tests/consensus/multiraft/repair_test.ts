@@ -2,21 +2,35 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { NoDescriptorError } from "../../../lib/consensus/storage/disk.ts";
 import type { Compaction } from "../../../lib/consensus/multiraft/checkpoints.ts";
-import { type Node, TestCluster } from "./cluster.ts";
+import { type Node, TestCluster, withLeader } from "./cluster.ts";
 import { throwsWith } from "../../refusals.ts";
+import { before, refuseOpens, Shortage } from "../storage/hooks.ts";
+import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 
+/** Several segments, none of which is dropped unasked. */
+const KEEPING = { segmentBytes: 8 * 1024, compaction: "manual" } as const;
 const VALUE = new Uint8Array(300).fill(7);
 
 async function put(cluster: TestCluster, count: number): Promise<void> {
   const leader = await cluster.elected();
   for (let at = 0; at < count; at += 10) {
     const replica = cluster.replica(leader);
-    await cluster.settle(
-      Promise.all(Array.from({ length: 10 }, () => replica.propose(VALUE))),
-    );
+    await cluster.settle(Promise.all(Array.from({ length: 10 }, () => replica.propose(VALUE))));
   }
+}
+
+/** A cluster that is level after so many commands. */
+async function written(size: number, count: number, settings = {}) {
+  const made = await withLeader(size, settings);
+  await put(made.cluster, count);
+  await made.cluster.level();
+  return made;
+}
+
+/** Reads for a client each entry that a replica has applied. */
+function readAll(replica: Replica): void {
+  for (let from = 1; from <= replica.appliedIndex; from += 1) replica.readCommitted(from, 1);
 }
 
 /** Damages `bytes` bytes of the oldest segment of a node, behind that part of it. */
@@ -27,15 +41,14 @@ function rot(node: Node, bytes: number, part = 0.5): void {
 }
 
 /** A cluster with several segments whose third node lacks most of them; caches are empty. */
-async function lagging(): Promise<{ cluster: TestCluster; third: Node; leader: Node }> {
-  const cluster = new TestCluster(3, ["g"], 1, { segmentBytes: 8 * 1024, compaction: "manual" });
-  const first = await cluster.elected();
-  const [third] = cluster.others(first);
+async function lagging() {
+  const { cluster, others: [third] } = await withLeader(3, KEEPING);
   cluster.kill(third);
   await put(cluster, 200);
   await cluster.level();
   cluster.reboot(cluster.running);
-  return { cluster, third, leader: await cluster.elected() };
+  const leader = await cluster.elected();
+  return { cluster, third, leader, follower: cluster.others(third, leader)[0] };
 }
 
 /** Whether every entry of a node's log can be read. */
@@ -62,10 +75,7 @@ Deno.test("a leader that meets rot while another catches up repairs it and goes 
     assertEquals(cluster.leader(), leader);
     assertEquals(cluster.replica(leader).status().term, term);
     assertEquals(cluster.machine(third).applied, 210);
-    assertEquals([cluster.replica(leader).repair.underWay, isWhole(cluster, leader)], [
-      false,
-      true,
-    ]);
+    assert(!cluster.replica(leader).repair.underWay && isWhole(cluster, leader));
     // The new segment is durable.
     cluster.reboot([leader], "power");
     await cluster.level();
@@ -74,22 +84,17 @@ Deno.test("a leader that meets rot while another catches up repairs it and goes 
 });
 
 Deno.test("a follower repairs what it cannot read for a client, from its leader", async () => {
-  const { cluster, third, leader } = await lagging();
-  const [follower] = cluster.others(third, leader);
+  const { cluster, follower } = await lagging();
   rot(follower, 500);
   const replica = cluster.replica(follower);
-  const all = () => {
-    for (let from = 1; from <= replica.appliedIndex; from += 1) replica.readCommitted(from, 1);
-  };
-  throwsWith("unavailable", all, "are being repaired");
+  throwsWith("unavailable", () => readAll(replica), "are being repaired");
   await cluster.until("it is repaired", () => !replica.repair.underWay);
-  all();
+  readAll(replica);
 });
 
 Deno.test("two replicas with rot in the same stretch have all between them, and repair each other", async () => {
   for (const isThirdBack of [false, true]) {
-    const { cluster, third, leader } = await lagging();
-    const [follower] = cluster.others(third, leader);
+    const { cluster, third, leader, follower } = await lagging();
     for (const [node, part] of [[leader, 0.3], [follower, 0.5], [leader, 0.7]] as const) {
       rot(node, 1, part);
       assertEquals(isWhole(cluster, node), false);
@@ -106,8 +111,7 @@ Deno.test("two replicas with rot in the same stretch have all between them, and 
 });
 
 Deno.test("rot that only a silent member could mend waits for it, and serves what is whole", async () => {
-  const { cluster, third, leader } = await lagging();
-  const [second] = cluster.others(third, leader);
+  const { cluster, third, leader, follower: second } = await lagging();
   cluster.restart(third);
   rot(leader, 100);
   cluster.isolate(leader, [second]);
@@ -125,9 +129,7 @@ Deno.test("rot that only a silent member could mend waits for it, and serves wha
  * the last one, which is not running, begins behind that.
  */
 async function rottenLeader() {
-  const cluster = new TestCluster(5, ["g"], 1, { segmentBytes: 8 * 1024, compaction: "manual" });
-  const leader = await cluster.elected();
-  const [trimmed, lost, ...behind] = cluster.others(leader);
+  const { cluster, leader, others: [trimmed, lost, ...behind] } = await withLeader(5, KEEPING);
   for (const node of behind) cluster.kill(node);
   await put(cluster, 200);
   const { checkpoints, store } = cluster.replica(trimmed);
@@ -162,10 +164,8 @@ Deno.test("a leader that can commit nothing for its rot hands over as soon as an
 Deno.test("a leader that could not give a follower rotted entries gives it later ones in its next term", async () => {
   const { cluster, leader, trimmed, behind } = await rottenLeader();
   cluster.restart(trimmed);
-  await cluster.until(
-    "the others have a state from behind the rot",
-    () => behind.every((node) => cluster.replica(node).appliedIndex > 100),
-  );
+  const areServed = () => behind.every((node) => cluster.replica(node).appliedIndex > 100);
+  await cluster.until("the others have a state from behind the rot", areServed);
   cluster.kill(trimmed);
   await put(cluster, 10);
   await cluster.level();
@@ -173,21 +173,12 @@ Deno.test("a leader that could not give a follower rotted entries gives it later
 });
 
 Deno.test("rot of which no member has a copy ends the replica", async () => {
-  const cluster = new TestCluster(3, ["g"], 1, { segmentBytes: 8 * 1024, compaction: "manual" });
-  await put(cluster, 200);
-  await cluster.level();
+  const { cluster } = await written(3, 200, KEEPING);
   const nodes = cluster.running;
   for (const node of nodes) rot(node, 100);
   const [node] = nodes;
   const replica = cluster.replica(node);
-  for (let from = replica.status().firstIndex; from < 100; from += 1) {
-    try {
-      replica.readCommitted(from, 1);
-    } catch (thrown) {
-      assertEquals((thrown as TrilogError).code, "unavailable");
-      break;
-    }
-  }
+  throwsWith("unavailable", () => readAll(replica));
   const ended = () => nodes.some(({ fatal }) => fatal !== null);
   assert(await cluster.scheduler.runUntil(cluster.nowMs + 10_000, ended));
   for (const { fatal } of nodes) {
@@ -196,10 +187,7 @@ Deno.test("rot of which no member has a copy ends the replica", async () => {
 });
 
 Deno.test("rot of which no member has a copy ends no replica that has a later state", async () => {
-  const cluster = new TestCluster(3, ["g"], 1, { segmentBytes: 8 * 1024 });
-  const leader = await cluster.elected();
-  await put(cluster, 100);
-  await cluster.level();
+  const { cluster, leader } = await written(3, 100, { ...KEEPING, compaction: "previous" });
   for (const node of cluster.running) rot(node, 100);
   const replica = cluster.replica(leader);
   const { first } = replica.store.segmentStarts()[0];
@@ -212,9 +200,7 @@ Deno.test("rot of which no member has a copy ends no replica that has a later st
 });
 
 Deno.test("rot in a closed segment that nothing asks for is found and repaired in the background", async () => {
-  const cluster = new TestCluster(3, ["g"], 1, { segmentBytes: 8 * 1024, compaction: "manual" });
-  await put(cluster, 200);
-  await cluster.level();
+  const { cluster } = await written(3, 200, KEEPING);
   // The pass after the start may be over: each node's next one begins with its next start.
   for (const node of cluster.running) {
     cluster.kill(node);
@@ -227,9 +213,7 @@ Deno.test("rot in a closed segment that nothing asks for is found and repaired i
 });
 
 Deno.test("a lone replica reports rot in its closed segments and goes on", async () => {
-  const cluster = new TestCluster(1, ["g"], 1, { segmentBytes: 8 * 1024, compaction: "manual" });
-  await put(cluster, 200);
-  const [node] = cluster.nodes;
+  const { cluster, leader: node } = await written(1, 200, KEEPING);
   cluster.kill(node);
   rot(node, 100);
   cluster.restart(node);
@@ -241,9 +225,7 @@ Deno.test("a lone replica reports rot in its closed segments and goes on", async
 
 /** A lone node with 200 commands, and empty caches. */
 async function lone(compaction: Compaction) {
-  const cluster = new TestCluster(1, ["g"], 1, { segmentBytes: 8 * 1024, compaction });
-  const [node] = cluster.nodes;
-  await put(cluster, 200);
+  const { cluster, leader: node } = await written(1, 200, { ...KEEPING, compaction });
   cluster.reboot([node]);
   await cluster.elected();
   return { cluster, node };
@@ -279,8 +261,7 @@ Deno.test("a lone voter whose oldest state has rotted gives a learner a later on
 });
 
 Deno.test("entries of another term mend nothing", async () => {
-  const { cluster, third, leader } = await lagging();
-  const [follower] = cluster.others(third, leader);
+  const { cluster, leader, follower } = await lagging();
   rot(follower, 500);
   cluster.isolate(follower);
   const { repair, appliedIndex, store } = cluster.replica(follower);
@@ -296,24 +277,17 @@ Deno.test("entries of another term mend nothing", async () => {
 });
 
 Deno.test("a repair that has no room to close the newest segment waits for it", async () => {
-  const cluster = new TestCluster(3);
-  await put(cluster, 30);
-  await cluster.level();
-  const leader = await cluster.elected();
-  const [follower] = cluster.others(leader);
+  const { cluster, others: [follower] } = await written(3, 30);
   rot(follower, 100);
   const replica = cluster.replica(follower);
   follower.disk.remove("g0/reserve");
   follower.disk.fill(0);
-  const all = () => {
-    for (let from = 1; from <= replica.appliedIndex; from += 1) replica.readCommitted(from, 1);
-  };
-  assertThrows(all, TrilogError, "are being repaired");
+  assertThrows(() => readAll(replica), TrilogError, "are being repaired");
   await cluster.run(2_000);
   assertEquals(replica.repair.underWay, true);
   follower.disk.setCapacity(null);
   await cluster.until("it is repaired", () => !replica.repair.underWay);
-  all();
+  readAll(replica);
 });
 
 Deno.test("a leader that has no room for a repaired segment hands over, and repairs it later", async () => {
@@ -328,23 +302,15 @@ Deno.test("a leader that has no room for a repaired segment hands over, and repa
 });
 
 Deno.test("a process that may open no more files reads closed segments later, and finds their rot", async () => {
-  const { cluster, third, leader } = await lagging();
+  const { cluster, third, follower: node } = await lagging();
   cluster.restart(third);
-  const [node] = cluster.others(leader, third);
   cluster.kill(node);
   rot(node, 100);
   cluster.restart(node);
-  const { disk } = node;
-  const open = disk.open.bind(disk);
-  let refused = 0;
-  disk.open = (path, mode) => {
-    if (mode !== "read" || !path.endsWith(".segment")) return open(path, mode);
-    refused += 1;
-    throw new NoDescriptorError("open", path, null);
-  };
+  const shortage = refuseOpens(node.disk, "read", ".segment");
   await cluster.run(1_000);
-  assert(refused > 1, "it tries again");
-  disk.open = open;
+  assert(shortage.refused > 1, "it tries again");
+  shortage.isOn = false;
   await cluster.until("the rot is found and repaired", () => isWhole(cluster, node));
 });
 
@@ -353,35 +319,27 @@ Deno.test("reads that found no descriptor are repeated by one timer, however man
   const replica = cluster.replica(leader);
   // The pass over the closed segments is over by then.
   await cluster.run(1_000);
-  const read = replica.store.read.bind(replica.store);
-  let refused = 0;
-  replica.store.read = () => {
-    refused += 1;
-    throw new NoDescriptorError("open", "a.segment", null);
-  };
+  const shortage = new Shortage(true);
+  before(replica.store, "read", () => shortage.strike("open", "a.segment"));
   cluster.restart(third);
-  await cluster.until("a read is refused", () => refused > 0);
+  await cluster.until("a read is refused", () => shortage.refused > 0);
   for (let turn = 0; turn < 100; turn += 1) replica.process();
-  assertEquals(refused, 1);
+  assertEquals(shortage.refused, 1);
   await cluster.run(500);
-  assertEquals(refused, 3);
-  replica.store.read = read;
+  assertEquals(shortage.refused, 3);
+  shortage.isOn = false;
   await cluster.level();
 });
 
 /** A leader that was cut off with entries that no other node has, some of which have rotted since. */
-async function withRottenTail(written = 20) {
-  const cluster = new TestCluster(3);
-  const deposed = await cluster.elected();
-  await put(cluster, 10);
-  await cluster.level();
-  const others = cluster.others(deposed);
+async function withRottenTail(count = 20) {
+  const { cluster, leader: deposed, others } = await written(3, 10);
   cluster.isolate(deposed);
   const replica = cluster.replica(deposed);
   const first = replica.raft.lastIndex + 1;
   for (let at = 0; at < 20; at += 1) replica.propose(VALUE).catch(() => {});
-  await cluster.until("another leads", () => others.includes(cluster.leader()!));
-  await put(cluster, written);
+  await cluster.successor(deposed);
+  await put(cluster, count);
   const [{ path, sizeBytes }] = deposed.disk.durableFiles()
     .filter(({ path }) => path.endsWith(".segment"));
   for (let at = 1; at < 5_000; at += 1) deposed.disk.rot(path, sizeBytes - at, 0xff);
@@ -391,12 +349,12 @@ async function withRottenTail(written = 20) {
 
 Deno.test("rot in entries that are not committed, and that no other member has, ends no follower", async () => {
   // The others have other entries there, or none at all.
-  for (const written of [20, 0]) {
-    const { cluster, deposed, others, replica, damaged } = await withRottenTail(written);
+  for (const count of [20, 0]) {
+    const { cluster, deposed, others, replica, damaged } = await withRottenTail(count);
     assertEquals(replica.repair.read(damaged, 1), null);
     await cluster.run(10);
     const entries = cluster.replica(others[0]).store.read(damaged, 1);
-    assertEquals(entries.length > 0, written > 0);
+    assertEquals(entries.length > 0, count > 0);
     for (const { id } of others) replica.repair.take(id, damaged, entries);
     cluster.network.heal();
     await cluster.level();
@@ -405,14 +363,10 @@ Deno.test("rot in entries that are not committed, and that no other member has, 
 });
 
 Deno.test("rot in entries that were dropped since, by all members, ends no replica", async () => {
-  const cluster = new TestCluster(3, ["g"], 1, { segmentBytes: 8 * 1024, compaction: "manual" });
-  const node = await cluster.elected();
-  await put(cluster, 200);
-  await cluster.level();
+  const { cluster, leader: node, others } = await written(3, 200, KEEPING);
   rot(node, 300);
   const replica = cluster.replica(node);
   const damaged = 1 + replica.store.read(1, Infinity).length;
-  const others = cluster.others(node);
   for (const other of others) cluster.network.cut(other.id, node.id);
   assertEquals(replica.repair.read(damaged, 1), null);
   await cluster.run(10);
@@ -426,10 +380,8 @@ Deno.test("rot in entries that are replaced when the disk has room ends no repli
   const { cluster, deposed, replica, damaged } = await withRottenTail();
   deposed.disk.fill(0);
   cluster.network.heal();
-  await cluster.until(
-    "the others' entries wait",
-    () => replica.diskFull && replica.raft.commitIndex > damaged,
-  );
+  const wait = () => replica.diskFull && replica.raft.commitIndex > damaged;
+  await cluster.until("the others' entries wait", wait);
   assertEquals(replica.repair.read(damaged, 1), null);
   await cluster.run(1_000);
   deposed.disk.setCapacity(null);
@@ -438,18 +390,17 @@ Deno.test("rot in entries that are replaced when the disk has room ends no repli
 });
 
 Deno.test("a disk that fails while closed segments are read in the background ends the process in order", async () => {
-  const cluster = new TestCluster(1, ["g"], 1, { segmentBytes: 8 * 1024, compaction: "manual" });
+  const cluster = new TestCluster(1, ["g"], 1, KEEPING);
   const [node] = cluster.nodes;
   cluster.reboot([node]);
   await put(cluster, 200);
   cluster.reboot([node]);
   const replica = cluster.replica(node);
-  const open = node.disk.open.bind(node.disk);
-  node.disk.open = (path, mode) => {
+  before(node.disk, "open", (path, mode) => {
     const isApplied = replica.appliedIndex > 200;
-    if (!isApplied || mode !== "read" || !path.endsWith(".segment")) return open(path, mode);
+    if (!isApplied || mode !== "read" || !path.endsWith(".segment")) return;
     throw new TrilogError("disk_failed", `Cannot open ${path}: No such file or directory`);
-  };
+  });
   await cluster.scheduler.runUntil(cluster.nowMs + 1_000);
   assert(node.fatal instanceof TrilogError);
   assertEquals(node.fatal.code, "disk_failed");
@@ -461,11 +412,9 @@ Deno.test("damage without entries is mended later where the disk has no room for
   const { store, repair } = cluster.replica(await cluster.elected());
   const damage = { segment: 1, first: 5, last: 4, given: [] };
   let [isRotten, isFull] = [true, true];
-  const read = store.read.bind(store);
-  store.read = (from, maxBytes) => {
+  before(store, "read", () => {
     if (isRotten) throw new TrilogError("corrupt", "Cannot trust the segment");
-    return read(from, maxBytes);
-  };
+  });
   store.findDamage = () => damage;
   store.mend = () => {
     if (isFull) throw new TrilogError("disk_full", "Cannot repair the segment: no space left");

@@ -4,7 +4,6 @@ import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { NoDescriptorError } from "../../../lib/consensus/storage/disk.ts";
 import {
   chunkCodec,
   FrameKind,
@@ -12,12 +11,11 @@ import {
   wantedCodec,
 } from "../../../lib/consensus/multiraft/frames.ts";
 import { arriving, smallSegments, withLateFollower } from "./late_follower.ts";
+import { before, onOpened, Shortage } from "../storage/hooks.ts";
 
 Deno.test("a part of a snapshot goes when the log has come to its end by itself", async () => {
-  const cluster = await smallSegments(3);
-  const leader = await cluster.elected();
+  const { cluster, leader, others: [node, third] } = await smallSegments(3);
   await cluster.level();
-  const [node, third] = cluster.others(leader);
   const { raft, appliedIndex } = cluster.replica(node);
   const { term, membership } = raft;
   const meta = { last: { index: appliedIndex + 5, term }, timeMs: 0, membership };
@@ -32,14 +30,12 @@ Deno.test("a part of a snapshot goes when the log has come to its end by itself"
 });
 
 Deno.test("slow answers of a follower do not have the parts of a snapshot sent ever more often", async () => {
-  const { cluster, late } = await withLateFollower();
-  const leader = await cluster.elected();
+  const { cluster, leader, late } = await withLateFollower();
   const { checkpoints, store } = cluster.replica(leader);
   const parts = 12;
   const value = "z".repeat(parts * limits.snapshotChunkBytes - 1_000);
   const isLarge = () => {
-    const reader = store.openSnapshot(checkpoints.base()!.last.index)!;
-    reader.close();
+    using reader = store.openSnapshot(checkpoints.base()!.last.index)!;
     return reader.size > value.length;
   };
   while (!isLarge()) {
@@ -57,10 +53,8 @@ Deno.test("slow answers of a follower do not have the parts of a snapshot sent e
 });
 
 Deno.test("a part of a snapshot that is not needed any more ends its transfer at once", async () => {
-  const cluster = await smallSegments(3);
-  const leader = await cluster.elected();
+  const { cluster, leader, others: [node] } = await smallSegments(3);
   await cluster.level();
-  const [node] = cluster.others(leader);
   const { raft: { term }, appliedIndex: index } = cluster.replica(node);
   const answers: Packable[] = [];
   cluster.network.onCarry = ({ from, bytes }) => {
@@ -81,14 +75,9 @@ Deno.test("a follower that restarts while it is sent a snapshot is offered it ag
 });
 
 Deno.test("a follower that has no room is offered a snapshot once a second", async () => {
-  const { cluster, late } = await withLateFollower();
-  const { disk } = await cluster.elected();
-  const open = disk.open.bind(disk);
+  const { cluster, leader: { disk }, late } = await withLateFollower();
   let opened = 0;
-  disk.open = (path, mode) => {
-    if (path.endsWith(".snapshot")) opened += 1;
-    return open(path, mode);
-  };
+  before(disk, "open", (path) => opened += Number(path.endsWith(".snapshot")));
   late.disk.fill(0);
   cluster.restart(late);
   await cluster.run(20_000);
@@ -99,25 +88,16 @@ Deno.test("a follower that has no room is offered a snapshot once a second", asy
 });
 
 Deno.test("a leader that may open no more files goes on sending a snapshot later", async () => {
-  const { cluster, late } = await withLateFollower();
-  const { disk } = await cluster.elected();
-  const open = disk.open.bind(disk);
-  let refused = 0;
-  disk.open = (path, mode) => {
-    const file = open(path, mode);
-    if (mode !== "read" || !path.endsWith(".snapshot")) return file;
-    const readAt = file.readAt.bind(file);
+  const { cluster, leader: { disk }, late } = await withLateFollower();
+  const shortage = new Shortage(true);
+  onOpened(disk, ".snapshot", (file, path, mode) => {
     let reads = 0;
     // A file that was closed for want of descriptors is opened again when it is read.
-    file.readAt = (position, into) => {
-      reads += 1;
-      if (reads < 8 || refused >= 3) return readAt(position, into);
-      refused += 1;
-      throw new NoDescriptorError("open", path, null);
-    };
-    return file;
-  };
+    before(file, "readAt", () => {
+      if (mode === "read" && ++reads >= 8 && shortage.refused < 3) shortage.strike("open", path);
+    });
+  });
   cluster.restart(late);
   await cluster.level();
-  assertEquals([refused, cluster.machine(late).applied], [3, 60]);
+  assertEquals([shortage.refused, cluster.machine(late).applied], [3, 60]);
 });

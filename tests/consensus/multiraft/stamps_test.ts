@@ -5,8 +5,7 @@ import {
   Stamps,
   SteadyTime,
 } from "../../../lib/consensus/multiraft/stamps.ts";
-import type { Node } from "./cluster.ts";
-import { TestCluster } from "./cluster.ts";
+import { type Node, type TestCluster, withLeader } from "./cluster.ts";
 
 const day = 24 * 3_600_000;
 
@@ -83,9 +82,8 @@ async function stamp(cluster: TestCluster, leader: Node): Promise<number> {
 
 Deno.test("a leader's clock that jumps for two seconds moves the stamps by less than a second", async () => {
   for (const jumpMs of [day, -day]) {
-    const cluster = new TestCluster(3);
-    const leader = await cluster.elected();
-    const truth = () => cluster.nodes.find((node) => node !== leader)!.clock.wallMs();
+    const { cluster, leader, others: [other] } = await withLeader();
+    const truth = () => other.clock.wallMs();
     leader.clock.jumpWall(jumpMs);
     let last = 0;
     for (let at = 0; at < 20; at += 1) {
@@ -102,16 +100,11 @@ Deno.test("a leader's clock that jumps for two seconds moves the stamps by less 
 });
 
 Deno.test("after a leader whose clock was a day ahead, stamps go on with the time that passes", async () => {
-  const cluster = new TestCluster(3);
-  const wrong = await cluster.elected();
+  const { cluster, leader: wrong } = await withLeader();
   cluster.kill(wrong);
-  await cluster.until("another leads", () => {
-    const leader = cluster.leader();
-    return leader !== undefined && cluster.replica(leader).status().readReady;
-  });
+  const first = await cluster.elected();
   cluster.wallOffsetMs.set(wrong.id, day);
   cluster.restart(wrong);
-  const first = cluster.leader()!;
   cluster.replica(first).transferLeadership(wrong.id);
   await cluster.until("the wrong one leads", () => cluster.leader() === wrong);
   await cluster.elected();

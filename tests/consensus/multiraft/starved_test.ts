@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import { type Node, TestCluster } from "./cluster.ts";
+import { type Node, TestCluster, withLeader } from "./cluster.ts";
 
 /** Has nodes run for `onMs` and be stopped for `offMs`, again and again until `untilMs`. */
 function starve(
@@ -24,8 +24,7 @@ function starve(
 
 for (const duty of [[40, 60], [40, 160], [50, 400]] as const) {
   Deno.test(`processes that run ${duty[0]} ms of ${duty[0] + duty[1]} ms keep their leader`, async () => {
-    const cluster = new TestCluster(3, ["g"], 5, { quiesceAfterMs: Infinity });
-    const leader = await cluster.elected();
+    const { cluster, leader } = await withLeader(3, { quiesceAfterMs: Infinity }, 5);
     const { term } = cluster.replica(leader).raft;
     starve(cluster, cluster.nodes, duty, cluster.nowMs + 60_000);
     let acknowledged = 0;
@@ -34,10 +33,7 @@ for (const duty of [[40, 60], [40, 160], [50, 400]] as const) {
       if (at === undefined) await cluster.run(10);
       else {
         await cluster.run(100);
-        await cluster.put(at, "x").then(
-          () => acknowledged += 1,
-          () => {},
-        );
+        await cluster.put(at, "x").then(() => acknowledged += 1, () => {});
       }
     }
     await cluster.run(10_000);
@@ -51,45 +47,33 @@ Deno.test("quiescent groups stay quiescent while their processes are starved", a
   const groups = Array.from({ length: 20 }, (_, at) => `g${at}`);
   const cluster = new TestCluster(3, groups, 6);
   for (const group of groups) await cluster.elected(group);
-  const quiescent = () =>
-    cluster.nodes.every(({ host }) => [...host.replicas()].every((replica) => replica.quiescent));
-  await cluster.until("every group is quiescent", quiescent);
+  await cluster.rested();
   const terms = () => groups.map((group) => cluster.replica(cluster.nodes[0], group).raft.term);
   const before = terms();
   starve(cluster, cluster.nodes, [40, 360], cluster.nowMs + 20_000);
   await cluster.run(25_000);
   assertEquals(terms(), before);
-  assert(quiescent());
+  assert(cluster.every(({ quiescent }) => quiescent));
 });
 
 Deno.test("a leader that hangs is replaced within the usual time although all were starved before", async () => {
-  const cluster = new TestCluster(3, ["g"], 7, { quiesceAfterMs: Infinity });
-  const leader = await cluster.elected();
+  const { cluster, leader } = await withLeader(3, { quiesceAfterMs: Infinity }, 7);
   starve(cluster, cluster.nodes, [40, 60], cluster.nowMs + 5_000);
   await cluster.run(12_000);
   const hung = cluster.leader() ?? leader;
   hung.process.pause();
   const sinceMs = cluster.nowMs;
-  await cluster.until(
-    "another leader",
-    () => cluster.nodes.some((node) => node !== hung && cluster.replica(node).isLeader),
-  );
+  await cluster.successor(hung);
   assert(cluster.nowMs - sinceMs < 1_000, `${cluster.nowMs - sinceMs} ms`);
 });
 
 Deno.test("while all are starved a hung leader is still replaced within the bound", async () => {
-  const cluster = new TestCluster(3, ["g"], 8, { quiesceAfterMs: Infinity });
-  const leader = await cluster.elected();
-  const others = cluster.others(leader);
+  const { cluster, leader, others } = await withLeader(3, { quiesceAfterMs: Infinity }, 8);
   starve(cluster, others, [40, 60], cluster.nowMs + 60_000);
   await cluster.run(5_000);
   leader.process.pause();
   const sinceMs = cluster.nowMs;
-  await cluster.until(
-    "another leader",
-    () => others.some((node) => cluster.replica(node).isLeader),
-    30_000,
-  );
+  await cluster.successor(leader, "g", 30_000);
   // Four election timeouts of running time, of which they get four tenths, and the votes.
   const tookMs = cluster.nowMs - sinceMs;
   assert(tookMs < 4 * 300 / 0.4 + 1_000, `${tookMs} ms`);

@@ -6,7 +6,6 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { EMPTY_BYTES } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { WriteQueue } from "../../../lib/consensus/multiraft/write_queue.ts";
@@ -21,6 +20,7 @@ import type {
   Term,
 } from "../../../lib/consensus/raft/types.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
+import { commands, founders } from "../storage/fixtures.ts";
 
 const NO_STATE: HardState = { term: 0, vote: null, commit: 0 };
 
@@ -134,9 +134,7 @@ class ModelCore extends ModelLog {
       : this.last + 1;
     if (replaces) this.cut(from - 1);
     const term = this.term += Number(replaces);
-    const entries = Array.from({ length: 1 + this.random.below(4) }, (_, at) => {
-      return { index: from + at, term, kind: 1, timeMs: 0, data: EMPTY_BYTES } as const;
-    });
+    const entries = commands(from, from + this.random.below(4), term, 0);
     this.append(entries);
     return entries;
   }
@@ -158,8 +156,7 @@ class ModelCore extends ModelLog {
     const last = { index, term: own ?? this.term };
     this.committed[index] = last.term;
     this.adopt(last);
-    const membership = { voters: [], outgoing: [], learners: [], learnersNext: [], nodes: {} };
-    return { last, timeMs: 0, membership };
+    return { last, timeMs: 0, membership: founders };
   }
 
   /** What a sync under way writes behind `last` counts no more. */

@@ -16,8 +16,10 @@ interface Run extends Recorder {
   readonly disk: JournalDisk;
 }
 
-function record(disk: JournalDisk): Run {
+function record(script: (run: Recorder) => void): Run {
+  const disk = new JournalDisk();
   const recorder = new Recorder(openLog(disk, { segmentBytes: SEGMENT_BYTES }), () => disk.count);
+  script(recorder);
   return Object.assign(recorder, { disk });
 }
 
@@ -91,12 +93,12 @@ function checkGoesOn(image: Image, what: string): void {
   log.append({ term: 99, vote: "r9", commit: 0 }, [next]);
   log.syncNow();
   const expected = stateOf(log).entries;
-  const again = openLog(new JournalDisk(disk.imageAfter(disk.count, { kind: "lost" })));
+  const again = openLog(disk.afterPowerLoss());
   assertEquals(stateOf(again).entries, expected, what);
   assertEquals(again.recovered.hardState.vote, "r9", what);
 }
 
-const scripts: Readonly<Record<string, (run: Recorder) => void | Promise<void>>> = {
+const scripts: Readonly<Record<string, (run: Recorder) => void>> = {
   "appends, votes and replaced suffixes": appendScript,
   "trims and adopted snapshots": snapshotScript,
   "trims in steps, with appends in between": stepsScript,
@@ -117,14 +119,8 @@ const kept: Fate = { kind: "kept" };
 const lost: Fate = { kind: "lost" };
 
 for (const [name, script] of Object.entries(scripts)) {
-  const recorded = async () => {
-    const run = record(new JournalDisk());
-    await script(run);
-    return run;
-  };
-
-  Deno.test(`a crash anywhere in ${name}: unsynced changes kept or lost`, async () => {
-    const run = await recorded();
+  Deno.test(`a crash anywhere in ${name}: unsynced changes kept or lost`, () => {
+    const run = record(script);
     for (let count = 0; count <= run.disk.count; count += 1) {
       for (const fate of [kept, lost]) {
         const image = run.disk.imageAfter(count, fate);
@@ -134,8 +130,8 @@ for (const [name, script] of Object.entries(scripts)) {
     }
   });
 
-  Deno.test(`a crash anywhere in ${name}: the last write torn`, async () => {
-    const run = await recorded();
+  Deno.test(`a crash anywhere in ${name}: the last write torn`, () => {
+    const run = record(script);
     for (let count = 1; count <= run.disk.count; count += 1) {
       const length = run.disk.bytesOfWrite(count);
       const step = Math.ceil(length / 30);
@@ -146,8 +142,8 @@ for (const [name, script] of Object.entries(scripts)) {
     }
   });
 
-  Deno.test(`a crash anywhere in ${name}: sectors and names land in any order`, async () => {
-    const run = await recorded();
+  Deno.test(`a crash anywhere in ${name}: sectors and names land in any order`, () => {
+    const run = record(script);
     const random = new Prng(20_261);
     for (let count = 0; count <= run.disk.count; count += 1) {
       for (let attempt = 0; attempt < 5; attempt += 1) {
@@ -157,8 +153,8 @@ for (const [name, script] of Object.entries(scripts)) {
     }
   });
 
-  Deno.test(`a crash during the recovery from a crash in ${name}`, async () => {
-    const run = await recorded();
+  Deno.test(`a crash during the recovery from a crash in ${name}`, () => {
+    const run = record(script);
     const random = new Prng(4);
     for (let count = 0; count <= run.disk.count; count += 5) {
       const image = run.disk.imageAfter(count, { kind: "shuffled", random });

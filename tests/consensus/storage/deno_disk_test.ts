@@ -50,12 +50,8 @@ Deno.test("a file is written, extended, read, cut and renamed", async () => {
   disk.rename("a/b/one", "a/two");
   disk.syncDirectory("a");
   disk.syncDirectory("");
-  assertEquals([disk.list(""), disk.list("a"), disk.list("a/b"), disk.list("none")], [
-    ["a"],
-    ["b", "two"],
-    [],
-    [],
-  ]);
+  const lists = ["", "a", "a/b", "none"].map((path) => disk.list(path));
+  assertEquals(lists, [["a"], ["b", "two"], [], []]);
   assertEquals([disk.exists("a/two"), disk.exists("a/b/one")], [true, false]);
   disk.remove("a");
   disk.remove("a");
@@ -66,9 +62,8 @@ Deno.test("a file is written, extended, read, cut and renamed", async () => {
 Deno.test("creating a file that exists and opening one that does not are failures", () => {
   const disk = new DenoDisk(temporaryDirectory());
   disk.open("file", "create").close();
-  const again = assertThrows(() => disk.open("file", "create"), TrilogError, "open file");
-  const missing = assertThrows(() => disk.open("missing", "read"), TrilogError, "open missing");
-  assertEquals([again.code, missing.code], ["disk_failed", "disk_failed"]);
+  throwsWith("disk_failed", () => disk.open("file", "create"), "open file");
+  throwsWith("disk_failed", () => disk.open("missing", "read"), "open missing");
 });
 
 Deno.test("a write goes on after the system took only a part", () => {
@@ -109,10 +104,8 @@ Deno.test("a lock excludes others in the same process and is given back", () => 
 Deno.test("a lock excludes another process, until that is killed", async () => {
   const root = temporaryDirectory();
   const disk = new DenoDisk(root);
-  const module = fromFileUrl(
-    new URL("../../../lib/consensus/storage/deno_disk.ts", import.meta.url),
-  );
-  const code = `import { DenoDisk } from ${JSON.stringify(`file://${module}`)};
+  const module = import.meta.resolve("../../../lib/consensus/storage/deno_disk.ts");
+  const code = `import { DenoDisk } from ${JSON.stringify(module)};
       new DenoDisk(Deno.args[0]).lock("lock");
       await Deno.stdout.write(new Uint8Array([76]));
       await Deno.stdin.read(new Uint8Array(1));`;

@@ -3,7 +3,6 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
-import { NoDescriptorError } from "../../../lib/consensus/storage/disk.ts";
 import { GroupCommit } from "../../../lib/consensus/storage/group_commit.ts";
 import { RESERVE_BYTES } from "../../../lib/consensus/storage/reserve.ts";
 import {
@@ -11,41 +10,42 @@ import {
   command,
   commands,
   directory,
-  membershipOf,
+  founders,
   openLog,
+  pathsOf,
   storeSnapshot,
   trim,
 } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 import { codeOf } from "../../refusals.ts";
+import { before, refuseSyncs } from "./hooks.ts";
 
 const vote = (term: number) => ({ term, vote: "r2", commit: 0 });
 
-/** Leaves `bytes` of space. */
-function fill(disk: JournalDisk, bytes: number): void {
-  disk.capacityBytes = disk.usedBytes + bytes;
+/** A log with a vote and the entries up to `last`, none of them synced. */
+function started(last = 5, settings: Parameters<typeof openLog>[1] = {}) {
+  const disk = new JournalDisk();
+  const log = openLog(disk, settings);
+  log.append(vote(1), commands(1, last, 1));
+  return { disk, log };
 }
 
 Deno.test("on a full disk an append is refused whole and later ones succeed by themselves", () => {
-  const disk = new JournalDisk();
-  const log = openLog(disk);
-  log.append(vote(1), commands(1, 5, 1));
-  fill(disk, 100);
+  const { disk, log } = started();
+  disk.fill(100);
   assertEquals(codeOf(() => log.append(null, commands(6, 9, 1))), "disk_full");
   assertEquals(codeOf(() => log.append(null, commands(6, 9, 1))), "disk_full");
   assertEquals([log.lastIndex(), allEntries(log)], [5, commands(1, 5, 1)]);
   log.syncNow();
-  fill(disk, 10_000);
+  disk.fill(10_000);
   log.append(null, commands(6, 9, 1));
   log.syncNow();
   assertEquals(allEntries(openLog(new JournalDisk(disk.image()))), commands(1, 9, 1));
 });
 
 Deno.test("term and vote are written on a full disk, a hundred times, and entries are not", () => {
-  const disk = new JournalDisk();
-  const log = openLog(disk);
-  log.append(vote(1), commands(1, 5, 1));
-  fill(disk, 0);
+  const { disk, log } = started();
+  disk.fill(0);
   for (let term = 2; term <= 101; term += 1) {
     log.append(vote(term), []);
     log.syncNow();
@@ -53,29 +53,27 @@ Deno.test("term and vote are written on a full disk, a hundred times, and entrie
   }
   const again = openLog(new JournalDisk(disk.image()));
   assertEquals(again.recovered.hardState, vote(101));
-  fill(disk, RESERVE_BYTES + 1_000);
+  disk.fill(RESERVE_BYTES + 1_000);
   log.append(null, [command(6, 101)]);
   assert(disk.exists(`${directory}/reserve`), "the reserve is full again");
 });
 
 Deno.test("a log with spare room takes small entries on a full disk, beside others that wait for room", () => {
-  const disk = new JournalDisk();
   const settings = { spareBytes: 256 * 1024, segmentBytes: 4_000 };
-  const log = openLog(disk, settings);
-  log.append(vote(1), commands(1, 5, 1));
-  fill(disk, 0);
+  const { disk, log } = started(5, settings);
+  disk.fill(0);
   let last = 5;
   for (; codeOf(() => log.append(null, [command(last + 1, 1, 200)])) === "none"; last += 1) {
     log.syncNow();
     // Others take at once what was given up and not used.
-    fill(disk, 0);
+    disk.fill(0);
   }
   assert(last > 20, `${last} entries`);
   for (let term = 2; term <= 101; term += 1) log.append(vote(term), []);
   log.syncNow();
   const again = openLog(new JournalDisk(disk.image()), settings);
   assertEquals([again.lastIndex(), again.recovered.hardState], [last, vote(101)]);
-  fill(disk, 400_000);
+  disk.fill(400_000);
   log.append(null, [command(last + 1, 101)]);
   assertEquals(disk.image().get(`${directory}/spare`)!.length, settings.spareBytes);
 });
@@ -84,10 +82,10 @@ Deno.test("a full disk at a segment roll leaves the log as it was", () => {
   const disk = new JournalDisk();
   const log = openLog(disk, { segmentBytes: 500 });
   log.append(vote(1), commands(1, 5, 1, 100));
-  fill(disk, 60);
+  disk.fill(60);
   assertEquals(codeOf(() => log.append(null, [command(6, 1)])), "disk_full");
   assertEquals(disk.list(directory).filter((name) => name.endsWith(".tmp")), []);
-  fill(disk, 50_000);
+  disk.fill(50_000);
   log.append(null, [command(6, 1)]);
   assertEquals(log.segmentStarts().map(({ first }) => first), [1, 6]);
   const again = openLog(new JournalDisk(disk.image()));
@@ -100,9 +98,9 @@ Deno.test("trimming and adopting a snapshot work on a full disk, since they make
   for (let index = 1; index <= 20; index += 1) log.append(null, [command(index, 1, 100)]);
   const base = storeSnapshot(log, 15, 1);
   const other = storeSnapshot(log, 90, 3);
-  fill(disk, 0);
+  disk.fill(0);
   trim(log, base);
-  fill(disk, 0);
+  disk.fill(0);
   log.adoptSnapshot(other, vote(5));
   const again = openLog(new JournalDisk(disk.image()));
   assertEquals(again.recovered.last, { index: 90, term: 3 });
@@ -110,14 +108,12 @@ Deno.test("trimming and adopting a snapshot work on a full disk, since they make
 });
 
 Deno.test("a snapshot that does not fit leaves nothing behind and harms nothing", () => {
-  const disk = new JournalDisk();
-  const log = openLog(disk);
-  log.append(vote(1), commands(1, 5, 1));
-  fill(disk, 70_000);
+  const { disk, log } = started();
+  disk.fill(70_000);
   const writer = log.beginSnapshot({
     last: { index: 3, term: 1 },
     timeMs: 1,
-    membership: log.recovered.baseMembership,
+    membership: founders,
   });
   assertEquals(codeOf(() => writer.write(new Uint8Array(200_000))), "disk_full");
   writer.abort();
@@ -126,20 +122,14 @@ Deno.test("a snapshot that does not fit leaves nothing behind and harms nothing"
 });
 
 Deno.test("a log whose disk is full can be opened, also when its tail must be rewritten", () => {
-  const disk = new JournalDisk();
-  const log = openLog(disk);
-  log.append(vote(1), commands(1, 5, 1));
-  const full = new JournalDisk(disk.image());
-  fill(full, 0);
-  const again = openLog(full);
+  const { disk } = started();
+  const again = openLog(new JournalDisk(disk.image()).fill(0));
   assertEquals(allEntries(again), commands(1, 5, 1));
   again.append(vote(2), []);
 });
 
 Deno.test("a full disk without a reserve opens a log whose end was torn", () => {
-  const disk = new JournalDisk();
-  const log = openLog(disk);
-  log.append(vote(1), commands(1, 5, 1));
+  const { disk, log } = started();
   log.syncNow();
   log.mark();
   log.append(null, [command(6, 1)]);
@@ -156,9 +146,7 @@ Deno.test("a full disk without a reserve opens a log whose end was torn", () => 
 });
 
 Deno.test("a failed sync is final: every later call fails with the same error", async () => {
-  const disk = new JournalDisk();
-  const log = openLog(disk);
-  log.append(vote(1), [command(1, 1)]);
+  const { disk, log } = started(1);
   disk.failSyncs = true;
   const first = log.sync();
   const second = log.sync();
@@ -166,42 +154,24 @@ Deno.test("a failed sync is final: every later call fails with the same error", 
   await assertRejects(() => second, TrilogError, "fails on purpose");
   disk.failSyncs = false;
   await assertRejects(() => log.sync(), TrilogError, "fails on purpose");
-  for (
-    const act of [
-      () => log.syncNow(),
-      () => log.append(null, [command(2, 1)]),
-      () => log.mark(),
-      () => log.read(1, 1),
-      () => log.close(),
-    ]
-  ) assertEquals(codeOf(act), "disk_failed");
+  const append = () => log.append(null, [command(2, 1)]);
+  const acts = [() => log.syncNow(), append, () => log.mark(), () => log.read(1, 1)];
+  for (const act of [...acts, () => log.close()]) assertEquals(codeOf(act), "disk_failed");
 });
 
 Deno.test("a log ends when its new base cannot be synced: files before it could go", () => {
   const disk = new JournalDisk();
-  const open = disk.open.bind(disk);
-  let isOut = false;
-  disk.open = (path, mode) => {
-    const file = open(path, mode);
-    const syncNow = file.syncNow.bind(file);
-    file.syncNow = () => {
-      if (isOut) throw new NoDescriptorError("sync", path, null);
-      syncNow();
-    };
-    return file;
-  };
+  const shortage = refuseSyncs(disk);
   const log = openLog(disk, { segmentBytes: 500 });
   for (let index = 1; index <= 20; index += 1) log.append(null, [command(index, 1)]);
   const base = storeSnapshot(log, 15, 1);
-  isOut = true;
+  shortage.isOn = true;
   assertEquals(codeOf(() => log.adoptSnapshot(base, vote(2))), "disk_failed");
   assertEquals(codeOf(() => log.dropSegment()), "disk_failed");
 });
 
 Deno.test("a failed sync while the caller waits is final too", () => {
-  const disk = new JournalDisk();
-  const log = openLog(disk);
-  log.append(vote(1), [command(1, 1)]);
+  const { disk, log } = started(1);
   disk.failSyncs = true;
   assertEquals(codeOf(() => log.syncNow()), "disk_failed");
   disk.failSyncs = false;
@@ -209,9 +179,7 @@ Deno.test("a failed sync while the caller waits is final too", () => {
 });
 
 Deno.test("after a failed sync a restart writes again what the page cache only shows", () => {
-  const disk = new JournalDisk();
-  const log = openLog(disk);
-  log.append(vote(1), commands(1, 3, 1));
+  const { disk, log } = started(3);
   disk.failSyncs = true;
   assertThrows(() => log.syncNow(), TrilogError);
   const restarted = new JournalDisk(disk.image());
@@ -219,7 +187,7 @@ Deno.test("after a failed sync a restart writes again what the page cache only s
   assertEquals(allEntries(again), commands(1, 3, 1));
   // The file with those records is a new one: every byte of them went to the disk again.
   const durable = restarted.imageAfter(restarted.count, { kind: "lost" });
-  const segments = [...durable.keys()].filter((path) => path.endsWith(".segment"));
+  const segments = pathsOf(durable, ".segment");
   assertEquals(segments.length, 2);
   assert(durable.get(segments[1])!.length > 3 * 64, "the new segment holds the records");
 });
@@ -269,28 +237,22 @@ Deno.test("a log is trimmed on a disk without a free byte and without its reserv
   log.syncNow();
   const base = storeSnapshot(log, 150, 1);
   disk.remove(`${directory}/reserve`);
-  fill(disk, 0);
+  disk.fill(0);
   assertEquals(codeOf(() => log.append(null, [command(201, 1, 100)])), "disk_full");
-  const before = disk.count;
+  const begun = disk.count;
   trim(log, base);
   log.append(null, [command(201, 1, 100)]);
   log.syncNow();
   assert(log.firstIndex() > 100, `entries from ${log.firstIndex()} on are left`);
-  for (let count = before; count <= disk.count; count += 1) {
-    for (const fate of [{ kind: "lost" }, { kind: "kept" }] as const) {
-      const again = openLog(new JournalDisk(disk.imageAfter(count, fate)), { segmentBytes: 4_000 });
-      const left = allEntries(again);
-      assert(left.at(-1)!.index >= 200, `${fate.kind} after ${count}`);
-      assert(left[0].index <= base.last.index + 1, `${fate.kind} after ${count}`);
-    }
+  for (const { after, what } of disk.crashes(begun)) {
+    const left = allEntries(openLog(after, { segmentBytes: 4_000 }));
+    assert(left.at(-1)!.index >= 200 && left[0].index <= base.last.index + 1, what);
   }
 });
 
 Deno.test("a new leader's first entry is written on a full disk, a command is not", () => {
-  const disk = new JournalDisk();
-  const log = openLog(disk);
-  log.append(vote(1), commands(1, 5, 1));
-  fill(disk, 0);
+  const { disk, log } = started();
+  disk.fill(0);
   log.append(vote(2), []);
   const noop = { ...command(6, 2, 0), kind: EntryKind.noop };
   log.append(null, [noop]);
@@ -300,10 +262,8 @@ Deno.test("a new leader's first entry is written on a full disk, a command is no
 });
 
 Deno.test("a snapshot that a failing disk can not even remove ends with the first error", () => {
-  const disk = new JournalDisk();
-  const log = openLog(disk);
-  log.append(vote(1), commands(1, 3, 1));
-  const meta = { last: { index: 3, term: 1 }, timeMs: 1, membership: membershipOf("r1") };
+  const { disk, log } = started(3);
+  const meta = { last: { index: 3, term: 1 }, timeMs: 1, membership: founders };
   const writer = log.beginSnapshot(meta);
   writer.write(new Uint8Array(10));
   disk.remove = (path) => disk.failIf(true, "remove", path);
@@ -314,18 +274,14 @@ Deno.test("a snapshot that a failing disk can not even remove ends with the firs
 });
 
 Deno.test("a segment whose name was not synced before a kill is durable before it is written to", () => {
-  const disk = new JournalDisk();
-  const log = openLog(disk, { segmentBytes: 500 });
-  log.append(vote(1), commands(1, 2, 1));
-  const sync = disk.syncDirectory.bind(disk);
-  disk.syncDirectory = (path) => disk.failIf(true, "sync", path);
+  const { disk, log } = started(2, { segmentBytes: 500 });
+  const heal = before(disk, "syncDirectory", (path) => disk.failIf(true, "sync", path));
   let next = 3;
   while (codeOf(() => log.append(null, [command(next, 1)])) === "none") next += 1;
-  disk.syncDirectory = sync;
+  heal();
   // The process was killed there; the next one finds the name in the cache.
   const again = openLog(disk, { segmentBytes: 500 });
   again.append(null, [command(next, 1)]);
   again.syncNow();
-  const image = disk.imageAfter(disk.count, { kind: "lost" });
-  assertEquals(allEntries(openLog(new JournalDisk(image))), commands(1, next, 1));
+  assertEquals(allEntries(openLog(disk.afterPowerLoss())), commands(1, next, 1));
 });

@@ -18,14 +18,16 @@ import {
   command,
   directory,
   identity,
-  isPosition,
   membershipOf,
   openLog,
-  position,
+  pathsOf,
 } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 
 const settings = { segmentBytes: 2_000 };
+/** Commands of this length stand for positions, which a later one makes superfluous. */
+const POSITION_BYTES = 75;
+const isPosition = (command: Uint8Array) => command.length === POSITION_BYTES;
 
 /** A log in which three of four entries are positions, with a membership and two terms. */
 function written(disk: JournalDisk): LogStore {
@@ -34,9 +36,7 @@ function written(disk: JournalDisk): LogStore {
     const term = index < 30 ? 1 : 2;
     const entry = index === 9
       ? change(9, 1, membershipOf("r1", "r2"))
-      : index % 4 === 0
-      ? command(index, term)
-      : position(index, term);
+      : command(index, term, index % 4 === 0 ? 24 : POSITION_BYTES);
     log.append({ term, vote: "r1", commit: index - 1 }, [entry]);
   }
   log.syncNow();
@@ -112,17 +112,11 @@ Deno.test("a lost end and rot in an emptied segment are found, and rot is mended
   const entries = allEntries(log);
   log.close();
   const image = disk.image();
-  const [path] = [...image.keys()].filter((name) => name.endsWith(".segment")).sort();
-  const opened = (bytes: Uint8Array) => {
-    const changed = new Map([...image, [path, bytes]]);
-    return openLog(new JournalDisk(changed), settings);
-  };
+  const [path] = pathsOf(image, ".segment");
+  const opened = (bytes: Uint8Array) =>
+    openLog(new JournalDisk(new Map(image).set(path, bytes)), settings);
   const bytes = image.get(path)!;
-  assertThrows(
-    () => opened(bytes.subarray(0, bytes.length - 1)),
-    CorruptFileError,
-    "1 bytes are missing",
-  );
+  assertThrows(() => opened(bytes.slice(0, -1)), CorruptFileError, "1 bytes are missing");
   const rotten = bytes.slice();
   rotten[bytes.length - 5] ^= 1;
   const damaged = opened(rotten);

@@ -1,6 +1,5 @@
 /** Entries, memberships and logs that the storage tests share. */
 
-import { type Logger, silentLogger } from "../../../lib/base/logger.ts";
 import { encodeMembership } from "../../../lib/consensus/raft/membership.ts";
 import {
   type Entry,
@@ -9,8 +8,11 @@ import {
   type SnapshotMeta,
 } from "../../../lib/consensus/raft/types.ts";
 import type { Disk } from "../../../lib/consensus/storage/disk.ts";
-import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
-import type { LogStore } from "../../../lib/consensus/storage/store.ts";
+import {
+  openSegmentLog,
+  type SegmentLogOptions,
+} from "../../../lib/consensus/storage/segment_log.ts";
+import type { GroupIdentity, LogStore } from "../../../lib/consensus/storage/store.ts";
 
 export const identity = { cluster: "c0ffee00c0ffee00", group: "p/1/0" };
 export const directory = "groups/00000001";
@@ -33,38 +35,25 @@ export function commands(from: number, to: number, term: number, bytes = 24): En
   return Array.from({ length: to - from + 1 }, (_, at) => command(from + at, term, bytes));
 }
 
-/** A command that {@link isPosition} calls superfluous. */
-export function position(index: number, term: number): Entry {
-  return { ...command(index, term), data: new Uint8Array(POSITION_BYTES).fill(index) };
-}
-const POSITION_BYTES = 75;
-
-export function isPosition(command: Uint8Array): boolean {
-  return command.length === POSITION_BYTES;
-}
-
 export function change(index: number, term: number, membership: Membership): Entry {
   const data = encodeMembership(membership);
   return { index, term, kind: EntryKind.membership, timeMs: 1_000 + index, data };
 }
 
-export interface LogSettings {
-  readonly segmentBytes?: number;
-  readonly spareBytes?: number | undefined;
-  readonly group?: string;
-  readonly directory?: string;
-  readonly logger?: Logger;
-}
+type LogSettings = Partial<SegmentLogOptions & Pick<GroupIdentity, "group" | "replica">>;
 
 export function openLog(disk: Disk, settings: LogSettings = {}): LogStore {
-  return openSegmentLog(disk, {
-    identity: { ...identity, group: settings.group ?? identity.group },
-    directory: settings.directory ?? directory,
-    bootstrap: founders,
-    segmentBytes: settings.segmentBytes ?? 64 * 1024,
-    spareBytes: settings.spareBytes,
-    logger: settings.logger ?? silentLogger,
-  });
+  const { group = identity.group, replica } = settings;
+  const usual = { directory, bootstrap: founders, segmentBytes: 64 * 1024 };
+  return openSegmentLog(disk, { identity: { ...identity, group, replica }, ...usual, ...settings });
+}
+
+/** How the tests' node opens its data directory. */
+export const opening = { name: "a1", newReplicaId: () => "r1" };
+
+/** Paths of the files with that ending, ascending. */
+export function pathsOf(image: ReadonlyMap<string, Uint8Array>, ending: string): string[] {
+  return [...image.keys()].filter((path) => path.endsWith(ending)).sort();
 }
 
 /** Stores a snapshot of `state` that ends at an entry. */

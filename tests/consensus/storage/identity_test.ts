@@ -13,15 +13,20 @@ import {
   setAside,
 } from "../../../lib/consensus/storage/identity.ts";
 import { takeCensus } from "../../../lib/consensus/storage/groups.ts";
-import { groupDirectory } from "../../../lib/consensus/storage/layout.ts";
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
-import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import { throwsWith } from "../../refusals.ts";
-import { commands, founders, openLog } from "./fixtures.ts";
+import { commands, founders, opening, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 
 function open(disk: JournalDisk, newId = "r1") {
   return openDataDirectory(disk, { newReplicaId: () => newId, name: "a1" });
+}
+
+/** A disk that a node has been started on once. */
+function used(): JournalDisk {
+  const disk = new JournalDisk();
+  open(disk).close();
+  return disk;
 }
 
 Deno.test("a new directory gets an identity that every later start finds", () => {
@@ -35,10 +40,9 @@ Deno.test("a new directory gets an identity that every later start finds", () =>
 });
 
 Deno.test("a start is counted durably before anything else can happen", () => {
-  const disk = new JournalDisk();
-  open(disk).close();
+  const disk = used();
   open(disk);
-  const after = new JournalDisk(disk.imageAfter(disk.count, { kind: "lost" }));
+  const after = disk.afterPowerLoss();
   assertEquals(readIdentity(after)?.startCounter, 2);
 });
 
@@ -49,16 +53,14 @@ Deno.test("a directory in use is refused", () => {
 });
 
 Deno.test("another node's directory is refused and not counted as started", () => {
-  const disk = new JournalDisk();
-  open(disk).close();
+  const disk = used();
   const options = { newReplicaId: () => "r9", name: "a2" };
   assertThrows(() => openDataDirectory(disk, options), TrilogError, "belongs to node a1");
   assertEquals(open(disk).startCounter, 2);
 });
 
 Deno.test("a directory serves one role only, from the first start that names one", () => {
-  const disk = new JournalDisk();
-  open(disk).close();
+  const disk = used();
   const options = { newReplicaId: () => "r9", name: "a1" };
   openDataDirectory(disk, { ...options, role: "manager" }).close();
   throwsWith(
@@ -73,7 +75,7 @@ Deno.test("a directory serves one role only, from the first start that names one
 Deno.test("a disk that failed once is reported once, and never used again", () => {
   const scheduler = new Scheduler();
   const disk = new SimDisk(new SimProcess(scheduler, "a1"), new Prng(1));
-  const directory = openDataDirectory(disk, { newReplicaId: () => "r1", name: "a1" });
+  const directory = openDataDirectory(disk, opening);
   const notified: string[] = [];
   directory.onFailed = ({ message }) => notified.push(message);
   disk.failSyncs(1);
@@ -105,7 +107,7 @@ Deno.test("founding, cluster and what is known of peers outlive a power loss", (
   opened.rememberPeerStart("r3", 1);
   opened.supersede("r3");
   opened.becomeMember("c1");
-  const again = open(new JournalDisk(disk.imageAfter(disk.count, { kind: "lost" })));
+  const again = open(disk.afterPowerLoss());
   assertEquals([again.cluster, again.isMember(), again.founding()], ["c1", true, founding]);
   assertEquals(again.peerRecord("r2"), { superseded: false, highestStartCounter: 4 });
   assertEquals(again.peerRecord("r3"), { superseded: true, highestStartCounter: 0 });
@@ -113,8 +115,7 @@ Deno.test("founding, cluster and what is known of peers outlive a power loss", (
 });
 
 Deno.test("a crash at any point of a start leaves the old or the new identity", () => {
-  const disk = new JournalDisk();
-  open(disk).close();
+  const disk = used();
   const created = disk.count;
   open(disk);
   for (let count = 0; count <= disk.count; count += 1) {
@@ -129,9 +130,7 @@ Deno.test("a crash at any point of a start leaves the old or the new identity", 
 });
 
 Deno.test("a damaged identity is an error and never a new identity", () => {
-  const disk = new JournalDisk();
-  open(disk).close();
-  const sound = disk.image().get("identity")!;
+  const sound = used().image().get("identity")!;
   for (let position = 0; position < sound.length; position += 1) {
     const bytes = sound.slice();
     bytes[position] ^= 0x10;
@@ -149,9 +148,7 @@ Deno.test("groups without an identity are an error", () => {
 });
 
 Deno.test("an identity of a newer format version is refused", () => {
-  const disk = new JournalDisk();
-  open(disk).close();
-  const bytes = disk.image().get("identity")!.slice();
+  const bytes = used().image().get("identity")!;
   bytes.set(preamble("trilogID", 7));
   throwsWith("unsupported_version", () => open(new JournalDisk(new Map([["identity", bytes]]))));
 });
@@ -174,22 +171,15 @@ Deno.test("a fenced directory keeps the old content aside and starts blank under
 });
 
 Deno.test("a fencing that a crash interrupts is finished, and never leaves the old id without its votes", () => {
-  const disk = new JournalDisk();
-  open(disk).close();
+  const disk = used();
   openLog(disk).append({ term: 3, vote: "r1", commit: 0 }, []);
   const fencing = new JournalDisk(disk.image());
   setAside(fencing, { newReplicaId: () => "r2", name: "a1" });
-  for (let count = 0; count <= fencing.count; count += 1) {
-    for (const fate of [{ kind: "lost" }, { kind: "kept" }] as const) {
-      const after = new JournalDisk(fencing.imageAfter(count, fate));
-      const { replicaId } = open(after, "r3");
-      const groups = after.list("groups/00000001");
-      const keepsGroups = groups.some((name) => name.endsWith(".segment"));
-      assertEquals(keepsGroups, replicaId === "r1", `${fate.kind} after ${count}: ${replicaId}`);
-      if (keepsGroups) continue;
-      const kept = after.list("set-aside-00000001/groups/00000001");
-      assert(kept.some((name) => name.endsWith(".segment")), `${fate.kind} after ${count}: kept`);
-    }
+  for (const { after, what } of fencing.crashes()) {
+    const { replicaId } = open(after, "r3");
+    const hasLog = (path: string) => after.list(path).some((name) => name.endsWith(".segment"));
+    assertEquals(hasLog("groups/00000001"), replicaId === "r1", `${what}: ${replicaId}`);
+    assert(replicaId === "r1" || hasLog("set-aside-00000001/groups/00000001"), `${what}: kept`);
   }
 });
 
@@ -212,19 +202,16 @@ Deno.test("a disk without a free byte starts the node, every time with a higher 
 });
 
 Deno.test("a crash anywhere in a start on a full disk never lets a number be used again", () => {
-  const first = new JournalDisk();
-  open(first).close();
-  const full = new JournalDisk(first.image());
+  const full = new JournalDisk(used().image());
   full.capacityBytes = 0;
-  const used = open(full).startCounter;
-  for (const fate of [{ kind: "lost" }, { kind: "kept" }] as const) {
-    for (let count = 0; count <= full.count; count += 1) {
-      const after = new JournalDisk(full.imageAfter(count, fate));
-      after.capacityBytes = 0;
-      const next = open(after).startCounter;
-      const known = next > used || (next === used && count < full.count);
-      assert(known, `${fate.kind} after ${count} of ${full.count}: start ${next} after ${used}`);
-    }
+  const last = open(full).startCounter;
+  for (const { after, count, what } of full.crashes()) {
+    after.capacityBytes = 0;
+    const next = open(after).startCounter;
+    assert(
+      next > last || (next === last && count < full.count),
+      `${what}: start ${next} after ${last}`,
+    );
   }
 });
 
@@ -242,7 +229,7 @@ Deno.test("what is learnt of peers on a full disk counts at once, and is stored 
   disk.capacityBytes = Infinity;
   directory.storeWaiting();
   assertEquals(directory.hasUnstored, false);
-  const again = readIdentity(new JournalDisk(disk.imageAfter(disk.count, { kind: "lost" })))!;
+  const again = readIdentity(disk.afterPowerLoss())!;
   assertEquals(again.peerStarts, [{ peer: "r2", counter: 7 }]);
   assertEquals(again.superseded, ["r3"]);
 });
@@ -259,8 +246,7 @@ Deno.test("a founding needs room: nothing that others count on waits in memory",
 });
 
 Deno.test("a damaged count of starts, or another replica's, costs nothing", () => {
-  const disk = new JournalDisk();
-  open(disk).close();
+  const disk = used();
   const sound = disk.image().get("starts")!;
   for (let position = 0; position < sound.length; position += 1) {
     const bytes = sound.slice();
@@ -278,12 +264,7 @@ Deno.test("a damaged count of starts, or another replica's, costs nothing", () =
 Deno.test("a group's directory of another replica is foreign, not sound", () => {
   const disk = new JournalDisk();
   const group = "p/1/0";
-  openSegmentLog(disk, {
-    identity: { cluster: "c1", group, replica: "r2" },
-    directory: groupDirectory(1),
-    bootstrap: founders,
-    segmentBytes: 1_000,
-  }).close();
+  openLog(disk, { identity: { cluster: "c1", group, replica: "r2" } }).close();
   const censusOf = (replicaId: string) =>
     takeCensus(disk, { replicaId, cluster: "c1", groups: [{ number: 1, group }] });
   assertEquals(censusOf("r2").sound.map(({ number }) => number), [1]);

@@ -1,7 +1,7 @@
 /** What people are shown of a data directory, and how groups are found in it. */
 
 import { assert, assertEquals } from "@std/assert";
-import type { Disk, DiskFile } from "../../../lib/consensus/storage/disk.ts";
+import type { Disk } from "../../../lib/consensus/storage/disk.ts";
 import { listGroups } from "../../../lib/consensus/storage/groups.ts";
 import { groupDirectory } from "../../../lib/consensus/storage/layout.ts";
 import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
@@ -18,17 +18,19 @@ import {
   commands,
   identity,
   membershipOf,
+  opening,
   openLog,
   storeSnapshot,
   trim,
 } from "./fixtures.ts";
-import { type Image, JournalDisk } from "./journal_disk.ts";
+import { JournalDisk } from "./journal_disk.ts";
+import { before } from "./hooks.ts";
 
 const hardState = { term: 2, vote: "r2", commit: 12 };
 
 function twoGroups(): JournalDisk {
   const disk = new JournalDisk();
-  openDataDirectory(disk, { newReplicaId: () => "r1", name: "a1" }).close();
+  openDataDirectory(disk, opening).close();
   const log = openLog(disk, { segmentBytes: 600, directory: groupDirectory(1) });
   for (let index = 1; index <= 11; index += 2) log.append(hardState, commands(index, index + 1, 1));
   log.append(null, [change(13, 2, membershipOf("r1", "r2"))]);
@@ -61,7 +63,7 @@ Deno.test("a group that cannot be read does not hide the others", () => {
 
 Deno.test("an inspection shows everything and changes nothing", () => {
   const disk = twoGroups();
-  const before = disk.count;
+  const changes = disk.count;
   const { identity: owner, groups, faults } = inspectDirectory(disk);
   assertEquals([owner?.replicaId, owner?.startCounter, faults], ["r1", 1, []]);
   assertEquals(groups.map((group) => group.identity?.group), [identity.group, "../x"]);
@@ -77,7 +79,7 @@ Deno.test("an inspection shows everything and changes nothing", () => {
   const entries = first.segments.reduce((sum, segment) => sum + segment.entries, 0);
   assertEquals(entries, 13 - first.segments[0].first + 1);
   assertEquals(second.log?.hardState, { term: 1, vote: null, commit: 0 });
-  assertEquals(disk.count, before);
+  assertEquals(disk.count, changes);
 });
 
 Deno.test("the records of a segment are listed in file order", () => {
@@ -90,7 +92,7 @@ Deno.test("the records of a segment are listed in file order", () => {
 
 Deno.test("verify names every damaged file with its offset", () => {
   const disk = twoGroups();
-  const image = new Map([...disk.image()].map(([path, bytes]) => [path, bytes.slice()]));
+  const image = disk.image();
   const damaged: string[] = [];
   for (const [path, bytes] of image) {
     // The mark vouches for the end of the log: it is the one that must not rot along with it.
@@ -98,7 +100,7 @@ Deno.test("verify names every damaged file with its offset", () => {
     bytes[bytes.length >> 1] ^= 1;
     damaged.push(path);
   }
-  const faults = verifyDirectory(new JournalDisk(image as Image));
+  const faults = verifyDirectory(new JournalDisk(image));
   assertEquals([...new Set(faults.map(({ file }) => file))].sort(), damaged.sort());
   assert(faults.every(({ offset }) => offset !== null), "every fault has a place");
   const harmless = faults.filter((fault) => fault.harmless).map(({ file }) => file);
@@ -106,30 +108,9 @@ Deno.test("verify names every damaged file with its offset", () => {
   assert(harmless.length > 1, "indexes are checked");
 });
 
-/** A disk that is written to while it is read: after some reads, `change` happens once. */
-class BusyDisk extends JournalDisk {
-  constructor(
-    image: Image,
-    private readsLeft: number,
-    private readonly goOn: (disk: Disk) => void,
-  ) {
-    super(image);
-  }
-
-  override open(path: string, mode: "read" | "write" | "create"): DiskFile {
-    if (mode === "read") this.readsLeft -= 1;
-    if (this.readsLeft === 0) {
-      this.readsLeft = Infinity;
-      this.goOn(this);
-      this.readsLeft = Infinity;
-    }
-    return super.open(path, mode);
-  }
-}
-
 Deno.test("a directory in use has no faults, whatever happens between two reads", () => {
   const disk = new JournalDisk();
-  openDataDirectory(disk, { newReplicaId: () => "r1", name: "a1" }).close();
+  openDataDirectory(disk, opening).close();
   const log = openLog(disk, { segmentBytes: 600 });
   for (let index = 1; index <= 21; index += 2) log.append(hardState, commands(index, index + 1, 1));
   log.syncNow();
@@ -149,10 +130,11 @@ Deno.test("a directory in use has no faults, whatever happens between two reads"
   };
   let reads = 1;
   for (let count = 1; count < 200; count += 1) {
-    const busy = new BusyDisk(image, count, change);
-    const before = busy.count;
+    const busy = new JournalDisk(image);
+    let readsLeft = count;
+    before(busy, "open", (_, mode) => mode === "read" && --readsLeft === 0 && change(busy));
     assertEquals(verifyDirectory(busy), [], `the change came at read ${count}`);
-    if (busy.count > before) reads += 1;
+    if (busy.count > 0) reads += 1;
   }
   assert(reads > 20, "the change came at many places");
 });
@@ -162,9 +144,8 @@ Deno.test("a check that is handed in is made in every group", () => {
     throw new CorruptFileError(`${directory}/hosting`, 16, "it is not what was written");
   };
   const faults = verifyDirectory(twoGroups(), { groups: [check] });
-  const named = ["groups/00000001/hosting", "groups/00000002/hosting"];
   assertEquals(faults.map(({ file, harmless }) => [file, harmless]), [
-    [named[0], false],
-    [named[1], false],
+    ["groups/00000001/hosting", false],
+    ["groups/00000002/hosting", false],
   ]);
 });

@@ -6,16 +6,12 @@
 
 import { assert } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import {
-  type DataDirectory,
-  openDataDirectory,
-  replayAhead,
-} from "../../../lib/consensus/storage/identity.ts";
+import { openDataDirectory, replayAhead } from "../../../lib/consensus/storage/identity.ts";
 import type { Disk } from "../../../lib/consensus/storage/disk.ts";
 import { JournaledDisk } from "../../../lib/consensus/storage/journaled_disk.ts";
-import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
+import { unlessCorrupt } from "../../../lib/consensus/storage/corrupt_file.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { command, commands, openLog } from "./fixtures.ts";
+import { command, commands, opening, openLog } from "./fixtures.ts";
 import { type Fate, type Image, JournalDisk } from "./journal_disk.ts";
 import { comparable, mayBe, Recorder, stateOf } from "./recorder.ts";
 
@@ -28,11 +24,10 @@ interface Run {
   readonly logs: readonly Recorder[];
 }
 
-function start(disk: JournalDisk): { directory: DataDirectory; journaled: JournaledDisk } {
-  const directory = openDataDirectory(disk, { name: "b1", newReplicaId: () => "r1" });
+function start(disk: JournalDisk): JournaledDisk {
   const journaled = new JournaledDisk(disk, JOURNAL_BYTES);
-  journaled.begin(directory);
-  return { directory, journaled };
+  journaled.begin(openDataDirectory(disk, opening));
+  return journaled;
 }
 
 function openAt(disk: Disk, at: number): LogStore {
@@ -44,21 +39,11 @@ function openLogs(disk: Disk): LogStore[] {
   return GROUPS.map((_, at) => openAt(disk, at));
 }
 
-/** Null where the log has rotted. */
-function openOrRefuse(disk: Disk, at: number): LogStore | null {
-  try {
-    return openAt(disk, at);
-  } catch (thrown) {
-    if (thrown instanceof CorruptFileError) return null;
-    throw thrown;
-  }
-}
-
 /** Random turns: some logs get entries or a vote, and are synced together. */
 async function record(turns: number, seed: number): Promise<Run> {
   const disk = new JournalDisk();
   const random = new Prng(seed);
-  const logs = openLogs(start(disk).journaled).map((log) => new Recorder(log, () => disk.count));
+  const logs = openLogs(start(disk)).map((log) => new Recorder(log, () => disk.count));
   for (let turn = 1; turn <= turns; turn += 1) {
     const dirty = logs.filter(() => random.chance(0.6));
     for (const log of dirty) {
@@ -80,7 +65,7 @@ function check(run: Run, count: number, image: Image, what: string): JournalDisk
 }
 
 function checkLogs(run: Run, count: number, disk: JournalDisk, what: string): JournalDisk {
-  openDataDirectory(disk, { name: "b1", newReplicaId: () => "r1" });
+  openDataDirectory(disk, opening);
   openLogs(disk).forEach((log, at) => {
     const found = stateOf(log);
     assert(mayBe(run.logs[at], count, found), `${what}: ${GROUPS[at]} is ${comparable(found)}`);
@@ -119,7 +104,7 @@ Deno.test("a crash while a journal is replayed ahead", async () => {
   for (let count = 20; count <= run.disk.count; count += 97) {
     const what = `lost after ${count}`;
     const replaying = new JournalDisk(run.disk.imageAfter(count, LOST));
-    await replayAhead(replaying, { name: "b1", newReplicaId: () => "r1" });
+    await replayAhead(replaying, opening);
     for (let again = 0; again <= replaying.count; again += 1) {
       check(run, count, replaying.imageAfter(again, LOST), `${what}, then after ${again}`);
     }
@@ -148,15 +133,12 @@ Deno.test("rot in the journal is found where a segment needs the bytes, and harm
   let refused = 0;
   for (const { what, image } of withRot(run.disk.imageAfter(count, LOST), 409)) {
     const disk = new JournalDisk(image);
-    try {
-      openDataDirectory(disk, { name: "b1", newReplicaId: () => "r1" });
-    } catch (thrown) {
-      assert(thrown instanceof CorruptFileError, `${what}: ${thrown}`);
+    if (unlessCorrupt(() => openDataDirectory(disk, opening)) === null) {
       refused += 1;
       continue;
     }
     for (const [at, group] of GROUPS.entries()) {
-      const found = openOrRefuse(disk, at);
+      const found = unlessCorrupt(() => openAt(disk, at));
       if (found === null) refused += 1;
       else {
         const { entries } = stateOf(found);
@@ -171,13 +153,13 @@ Deno.test("rot in the journal is found where a segment needs the bytes, and harm
 
 Deno.test("the next start has a journal of its own: what the last one left is not replayed", async () => {
   const { disk } = await record(12, 7);
-  const second = new JournalDisk(disk.imageAfter(disk.count, LOST));
-  const logs = openLogs(start(second).journaled);
+  const second = disk.afterPowerLoss();
+  const logs = openLogs(start(second));
   for (const log of logs) log.append(null, [command(log.lastIndex(), 99)]);
   await Promise.all(logs.map((log) => log.sync()));
   const expected = logs.map((log) => log.read(log.lastIndex(), 0)[0]);
-  const third = new JournalDisk(second.imageAfter(second.count, LOST));
-  openDataDirectory(third, { name: "b1", newReplicaId: () => "r1" });
+  const third = second.afterPowerLoss();
+  openDataDirectory(third, opening);
   openLogs(third).forEach((log, at) => {
     const [last] = log.read(log.lastIndex(), 0);
     assert(last.index === expected[at].index && last.term === 99, `${GROUPS[at]} went back`);

@@ -93,15 +93,34 @@ export class JournalDisk implements Disk {
       } else if (change.kind === "write" || change.kind === "truncate") {
         const before = content.get(change.node) ?? new Uint8Array(0);
         const last = at === journal.length - 1;
-        content.set(
-          change.node,
-          durable ? applied(before, change) : damaged(before, change, fate, last),
-        );
+        const after = durable ? applied(before, change) : damaged(before, change, fate, last);
+        content.set(change.node, after);
       }
     });
     return new Map(
       [...names].map(([path, node]) => [path, content.get(node) ?? new Uint8Array(0)]),
     );
+  }
+
+  /** A disk with what is left when the power fails now and nothing unsynced survives. */
+  afterPowerLoss(): JournalDisk {
+    return new JournalDisk(this.imageAfter(this.count, { kind: "lost" }));
+  }
+
+  /** The disks after a crash at each change from `from` on, with unsynced changes lost and kept. */
+  *crashes(from = 0): Generator<{ after: JournalDisk; count: number; what: string }> {
+    for (let count = from; count <= this.count; count += 1) {
+      for (const kind of ["lost", "kept"] as const) {
+        const after = new JournalDisk(this.imageAfter(count, { kind }));
+        yield { after, count, what: `${kind} after ${count} of ${this.count}` };
+      }
+    }
+  }
+
+  /** Leaves `bytes` of space. */
+  fill(bytes: number): this {
+    this.capacityBytes = this.usedBytes + bytes;
+    return this;
   }
 
   /** @internal */

@@ -9,14 +9,16 @@ import { inspectJournal, withJournal } from "../../../lib/consensus/storage/jour
 import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
 import { listSegments } from "../../../lib/consensus/storage/segment_chain.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { allEntries, command, commands, openLog } from "./fixtures.ts";
+import { allEntries, command, commands, opening, openLog } from "./fixtures.ts";
 import { type Image, JournalDisk } from "./journal_disk.ts";
+import { before, onOpened, refuseSyncs } from "./hooks.ts";
+import { throwsWith } from "../../refusals.ts";
 
 const MIB = 1024 * 1024;
 
 function start(disk: JournalDisk, journalBytes = MIB): JournaledDisk {
   const journaled = new JournaledDisk(disk, journalBytes);
-  journaled.begin(openDataDirectory(disk, { name: "b1", newReplicaId: () => "r1" }));
+  journaled.begin(openDataDirectory(disk, opening));
   return journaled;
 }
 
@@ -35,11 +37,6 @@ async function appendTo(logs: readonly LogStore[], bytes: number): Promise<void>
   await Promise.all(logs.map((log) => log.sync()));
 }
 
-/** What is left when nothing survives that was not synced. */
-function afterPowerLoss(disk: JournalDisk): JournalDisk {
-  return new JournalDisk(disk.imageAfter(disk.count, { kind: "lost" }));
-}
-
 /** Changes a byte in a page of a file. */
 function damage(disk: JournalDisk, path: string, page: number): void {
   disk.open(path, "write").writeAt(page * 4096 + 60, new Uint8Array([0x5a]));
@@ -47,9 +44,9 @@ function damage(disk: JournalDisk, path: string, page: number): void {
 
 /** Names of the files that were synced while `act` ran. */
 async function syncedBy(disk: JournalDisk, act: () => Promise<unknown>): Promise<string[]> {
-  const before = disk.syncedPaths.length;
+  const earlier = disk.syncedPaths.length;
   await act();
-  return disk.syncedPaths.slice(before).map((path) => path.split("/")[0]);
+  return disk.syncedPaths.slice(earlier).map((path) => path.split("/")[0]);
 }
 
 Deno.test("logs that write in one turn share one sync; a large write goes to its file alone", async () => {
@@ -69,11 +66,10 @@ Deno.test("logs that write in one turn share one sync; a large write goes to its
 
 Deno.test("what the journal alone holds is replayed, and shown by tools before that", async () => {
   const disk = new JournalDisk();
-  const journaled = start(disk);
-  const log = openAt(journaled, 1);
+  const log = openAt(start(disk), 1);
   log.append({ term: 3, vote: "r2", commit: 0 }, commands(1, 9, 3));
   await log.sync();
-  const after = afterPowerLoss(disk);
+  const after = disk.afterPowerLoss();
   assertEquals(inspectJournal(after)?.segments.size, 1);
   const changes = after.count;
   const path = "groups/00000001/00000001-0000000000000001.segment";
@@ -83,18 +79,14 @@ Deno.test("what the journal alone holds is replayed, and shown by tools before t
   const again = openAt(start(after), 1);
   assertEquals(allEntries(again), commands(1, 9, 3));
   assertEquals(again.recovered.hardState, { term: 3, vote: "r2", commit: 0 });
-  assertEquals(
-    listSegments(after, "groups/00000001").length,
-    1,
-    "nothing had to be written into a new segment",
-  );
+  assertEquals(listSegments(after, "groups/00000001").length, 1, "no tail had to be written again");
 });
 
 Deno.test("bytes that were synced directly in between are left as they are by a replay", async () => {
   const disk = new JournalDisk();
   const logs = openBoth(start(disk));
   for (const bytes of [100, 300_000, 100]) await appendTo(logs, bytes);
-  for (const log of openBoth(start(afterPowerLoss(disk)))) {
+  for (const log of openBoth(start(disk.afterPowerLoss()))) {
     assertEquals(allEntries(log).map(({ data }) => data.length), [100, 300_000, 100]);
   }
 });
@@ -105,7 +97,7 @@ Deno.test("a log is corrupt whose last bytes have rotted in the journal, and no 
   await appendTo([logs[1]], 100);
   await appendTo([logs[0]], 100);
   await appendTo([logs[1]], 100);
-  const rotted = afterPowerLoss(disk);
+  const rotted = disk.afterPowerLoss();
   damage(rotted, "journal/1", 2);
   const next = start(rotted);
   assertThrows(() => openAt(next, 1), CorruptFileError, "bytes are missing");
@@ -113,80 +105,51 @@ Deno.test("a log is corrupt whose last bytes have rotted in the journal, and no 
 });
 
 Deno.test("a journal whose making was interrupted is durable before it is used", async () => {
-  const interruptions: readonly ((disk: JournalDisk, isOver: () => boolean) => void)[] = [
-    (disk, isOver) => {
-      const sync = disk.syncDirectory.bind(disk);
-      disk.syncDirectory = (path) => {
-        if (path === "journal" && !isOver()) throw new NoDescriptorError("sync", path, null);
-        sync(path);
-      };
-    },
-    (disk, isOver) => {
-      const open = disk.open.bind(disk);
-      disk.open = (path, mode) => {
-        const file = open(path, mode);
-        const write = file.writeAt.bind(file);
-        file.writeAt = (position, bytes) => {
-          const isFull = path.startsWith("journal/") && !isOver();
-          if (isFull) throw new TrilogError("disk_full", `Cannot write ${path}: no space left`);
-          write(position, bytes);
+  const interruptions: readonly ((disk: JournalDisk) => () => void)[] = [
+    (disk) =>
+      before(disk, "syncDirectory", (path) => {
+        if (path === "journal") throw new NoDescriptorError("sync", path, null);
+      }),
+    (disk) =>
+      onOpened(disk, "journal/", (file, path) => {
+        file.writeAt = () => {
+          throw new TrilogError("disk_full", `Cannot write ${path}: no space left`);
         };
-        return file;
-      };
-    },
+      }),
   ];
   for (const interrupt of interruptions) {
     const disk = new JournalDisk();
     const log = openAt(start(disk), 1);
-    let isOver = false;
-    interrupt(disk, () => isOver);
-    log.append(null, [command(1, 1)]);
-    await log.sync();
-    isOver = true;
-    log.append(null, [command(2, 1)]);
-    await log.sync();
-    assertEquals(openAt(start(afterPowerLoss(disk)), 1).lastIndex(), 2);
+    const end = interrupt(disk);
+    await appendTo([log], 24);
+    end();
+    await appendTo([log], 24);
+    assertEquals(openAt(start(disk.afterPowerLoss()), 1).lastIndex(), 2);
   }
 });
 
-/** A disk that has no descriptor for syncs at once as long as `isOut` says so. */
-function withoutDescriptors(isOut: () => boolean): JournalDisk {
-  const disk = new JournalDisk();
-  const open = disk.open.bind(disk);
-  disk.open = (path, mode) => {
-    const file = open(path, mode);
-    const syncNow = file.syncNow.bind(file);
-    file.syncNow = () => {
-      if (isOut()) throw new NoDescriptorError("sync", path, null);
-      syncNow();
-    };
-    return file;
-  };
-  return disk;
-}
-
 Deno.test("a file that cannot be synced for want of a descriptor is synced later", async () => {
-  let isOut = false;
-  const disk = withoutDescriptors(() => isOut);
+  const disk = new JournalDisk();
+  const shortage = refuseSyncs(disk);
   const log = openAt(start(disk), 1);
   log.append(null, [command(1, 1, 300_000)]);
-  isOut = true;
-  assertEquals(assertThrows(() => log.syncNow(), TrilogError).code, "disk_full");
-  isOut = false;
-  log.append(null, [command(2, 1)]);
-  await log.sync();
-  assertEquals(openAt(start(afterPowerLoss(disk)), 1).lastIndex(), 2);
+  shortage.isOn = true;
+  throwsWith("disk_full", () => log.syncNow());
+  shortage.isOn = false;
+  await appendTo([log], 24);
+  assertEquals(openAt(start(disk.afterPowerLoss()), 1).lastIndex(), 2);
 });
 
 Deno.test("a journal that cannot be synced for want of a descriptor makes nothing durable", async () => {
-  let isOut = false;
-  const log = openAt(start(withoutDescriptors(() => isOut)), 1);
+  const disk = new JournalDisk();
+  const shortage = refuseSyncs(disk);
+  const log = openAt(start(disk), 1);
   log.append(null, commands(1, 1, 1));
   log.syncNow();
   log.append(null, commands(2, 2, 1));
-  isOut = true;
-  assertEquals(assertThrows(() => log.syncNow(), TrilogError).code, "disk_failed");
-  isOut = false;
+  shortage.isOn = true;
+  throwsWith("disk_failed", () => log.syncNow());
+  shortage.isOn = false;
   await assertRejects(() => log.sync(), TrilogError, "the journal could not be synced");
 });
 
@@ -195,7 +158,7 @@ Deno.test("batches of an earlier lap count for nothing, damaged or not", async (
   // A file holds six batches of a page each: the last one here overwrites the first.
   const logs = openBoth(start(disk, 2 * 7 * 4096));
   for (let batch = 1; batch <= 13; batch += 1) await appendTo(logs, 100);
-  const rotted = afterPowerLoss(disk);
+  const rotted = disk.afterPowerLoss();
   for (const page of [3, 4]) damage(rotted, "journal/1", page);
   for (const log of openBoth(start(rotted))) assertEquals(log.lastIndex(), 13);
 });
@@ -203,21 +166,18 @@ Deno.test("batches of an earlier lap count for nothing, damaged or not", async (
 Deno.test("a power failure in the first write of a lap is no rot, however long the lap before was needed", async () => {
   const disk = new JournalDisk();
   const settled = deferred<void>();
-  const open = disk.open.bind(disk);
-  disk.open = (path, mode) => {
-    const file = open(path, mode);
+  onOpened(disk, ".segment", (file) => {
     const sync = file.sync.bind(file);
-    if (path.includes(".segment")) file.sync = () => settled.promise.then(sync);
-    return file;
-  };
+    file.sync = () => settled.promise.then(sync);
+  });
   const logs = openBoth(start(disk, 2 * 7 * 4096));
   // Both files are full, and the segments need the first one up to here.
   for (let batch = 1; batch <= 11; batch += 1) await appendTo(logs, 100);
   settled.resolve();
   await new Promise((resolve) => setTimeout(resolve));
-  const before = disk.count;
+  const earlier = disk.count;
   await appendTo(logs, 5_000);
-  const isLong = (count: number) => count > before && disk.bytesOfWrite(count) === 3 * 4096;
+  const isLong = (count: number) => count > earlier && disk.bytesOfWrite(count) === 3 * 4096;
   const count = Array.from({ length: disk.count + 1 }, (_, at) => at).find(isLong)!;
   for (const bytes of [100, 5_000, 9_000]) {
     const torn = new JournalDisk(disk.imageAfter(count, { kind: "torn", bytes }));
@@ -234,7 +194,7 @@ Deno.test("a removed group whose bytes are in the journal stays removed", async 
   gone.close();
   journaled.remove("groups/00000001");
   journaled.syncDirectory("groups");
-  const after = afterPowerLoss(disk);
+  const after = disk.afterPowerLoss();
   const next = start(after);
   assertEquals(after.exists("groups/00000001"), false);
   assertEquals(openAt(next, 2).lastIndex(), 3);
@@ -248,7 +208,7 @@ Deno.test("a directory that moves takes with it what only the journal had made d
   await log.sync();
   journaled.rename("groups/00000001", "groups/00000007");
   journaled.syncDirectory("groups");
-  const after = afterPowerLoss(disk);
+  const after = disk.afterPowerLoss();
   const moved = openLog(start(after), { directory: "groups/00000007", group: "p/1/0" });
   assertEquals(allEntries(moved), commands(1, 3, 1));
 });
@@ -260,8 +220,7 @@ Deno.test("a full or small disk has no journal, and what is there is given back 
   small.append(null, commands(1, 1, 1));
   assertEquals(await syncedBy(disk, () => small.sync()), ["groups"]);
 
-  const full = new JournalDisk(await withUnsyncedEntries("kept"));
-  full.capacityBytes = full.usedBytes;
+  const full = new JournalDisk(await withUnsyncedEntries("kept")).fill(0);
   const log = openAt(start(full), 1);
   assertEquals(allEntries(log), commands(1, 5, 1));
   assertEquals(full.exists("journal"), false);
@@ -278,16 +237,12 @@ async function withUnsyncedEntries(kind: "kept" | "lost"): Promise<Image> {
 
 Deno.test("after a failed sync of the journal nothing more is called durable", async () => {
   const disk = new JournalDisk();
-  const journaled = start(disk);
-  const logs = [openAt(journaled, 1), openAt(journaled, 2)];
-  for (const log of logs) log.append(null, commands(1, 1, 1));
-  await Promise.all(logs.map((log) => log.sync()));
-  logs[0].append(null, commands(2, 2, 1));
+  const logs = openBoth(start(disk));
+  await appendTo(logs, 24);
   disk.failSyncs = true;
-  await assertRejects(() => logs[0].sync(), TrilogError, "fails on purpose");
+  await assertRejects(() => appendTo([logs[0]], 24), TrilogError, "fails on purpose");
   disk.failSyncs = false;
-  logs[1].append(null, commands(2, 2, 1));
-  await assertRejects(() => logs[1].sync(), TrilogError, "fails on purpose");
+  await assertRejects(() => appendTo([logs[1]], 24), TrilogError, "fails on purpose");
 });
 
 Deno.test("a journal of a newer format version is refused", async () => {
@@ -295,6 +250,5 @@ Deno.test("a journal of a newer format version is refused", async () => {
   const journal = image.get("journal/1")!.slice();
   journal.set(preamble("trilogJO", FORMAT_VERSION + 1));
   image.set("journal/1", journal);
-  const thrown = assertThrows(() => start(new JournalDisk(image)), TrilogError, "journal/1");
-  assertEquals(thrown.code, "unsupported_version");
+  throwsWith("unsupported_version", () => start(new JournalDisk(image)), "journal/1");
 });

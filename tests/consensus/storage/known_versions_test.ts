@@ -1,9 +1,8 @@
 /** A directory that a newer trilog has written to is refused, and nothing in it changes. */
 
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
-import { assertEquals, assertThrows } from "@std/assert";
-import { concatBytes } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { assertEquals } from "@std/assert";
+import { displayText } from "../../../lib/base/bytes.ts";
 import { Magic, preamble, versionOfLevel } from "../../../lib/consensus/storage/file_format.ts";
 import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
@@ -12,14 +11,13 @@ import { BankMachine } from "../../../lib/apps/bank/machine.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
 import { MetadataMachine } from "../../../lib/queue/metadata/machine.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
-import { directory, openLog, storeSnapshot } from "./fixtures.ts";
+import { directory, opening, openLog, storeSnapshot } from "./fixtures.ts";
 import { type Image, JournalDisk } from "./journal_disk.ts";
-
-const options = { name: "a1", newReplicaId: () => "r1" };
+import { throwsWith } from "../../refusals.ts";
 
 function written(state: Uint8Array): Image {
   const disk = new JournalDisk();
-  openDataDirectory(disk, options).close();
+  openDataDirectory(disk, opening).close();
   const log = openLog(disk);
   storeSnapshot(log, 1, 1, state.slice());
   log.close();
@@ -31,30 +29,24 @@ function written(state: Uint8Array): Image {
 function refusedWithoutAChange(image: Image, machine?: StateMachine): void {
   const disk = new JournalDisk(image);
   const requireKnownState = (state: Iterable<Uint8Array>) => machine?.requireKnown?.(state);
-  const refused = assertThrows(
-    () => openDataDirectory(disk, { ...options, requireKnownState }),
-    TrilogError,
+  throwsWith(
+    "unsupported_version",
+    () => openDataDirectory(disk, { ...opening, requireKnownState }),
   );
-  assertEquals([refused.code, disk.count], ["unsupported_version", 0]);
+  assertEquals(disk.count, 0);
 }
 
 Deno.test("a file of a newer format is found before anything is written, whichever it is", () => {
-  const notes = [`${directory}/hosting`, preamble(Magic.hosting)] as const;
-  const image = new Map([...written(new PartitionMachine().snapshot()), notes, [
-    "journal/1",
-    preamble(Magic.journal),
-  ]]);
-  const ours = [...image].filter(([, bytes]) =>
-    new TextDecoder().decode(bytes).startsWith("trilog")
-  );
+  const image = new Map(written(new PartitionMachine().snapshot()))
+    .set(`${directory}/hosting`, preamble(Magic.hosting)).set("journal/1", preamble(Magic.journal));
+  const ours = [...image].filter(([, bytes]) => displayText(bytes).startsWith("trilog"));
   assertEquals(ours.length, 7);
   for (const [path, bytes] of ours) {
-    const magic = new TextDecoder().decode(bytes.subarray(0, 8)) as Magic;
-    const newer = concatBytes([
-      preamble(magic, versionOfLevel(HIGHEST_LEVEL + 1)),
-      bytes.subarray(16),
-    ]);
-    refusedWithoutAChange(new Map([...image, [path, newer]]));
+    const newer = bytes.slice();
+    newer.set(
+      preamble(displayText(bytes.subarray(0, 8)) as Magic, versionOfLevel(HIGHEST_LEVEL + 1)),
+    );
+    refusedWithoutAChange(new Map(image).set(path, newer));
   }
 });
 
@@ -62,7 +54,7 @@ Deno.test("versions are looked at again once another trilog has started", () => 
   let looks = 0;
   const requireKnownState = () => looks += 1;
   const disk = new JournalDisk(written(new PartitionMachine().snapshot()));
-  const start = () => openDataDirectory(disk, { ...options, requireKnownState }).close();
+  const start = () => openDataDirectory(disk, { ...opening, requireKnownState }).close();
   start();
   start();
   assertEquals(looks, 1);
@@ -70,7 +62,7 @@ Deno.test("versions are looked at again once another trilog has started", () => 
   start();
   // The other one counts its start, and leaves the file as it is.
   const after = new JournalDisk(new Map([...disk.image(), ["opened", opened]]));
-  openDataDirectory(after, { ...options, requireKnownState }).close();
+  openDataDirectory(after, { ...opening, requireKnownState }).close();
   assertEquals(looks, 2);
 });
 

@@ -11,7 +11,7 @@ import {
 } from "../../../lib/consensus/storage/journal_batch.ts";
 import { withJournal } from "../../../lib/consensus/storage/journal_view.ts";
 import { journalFile } from "../../../lib/consensus/storage/layout.ts";
-import { directory, openLog } from "./fixtures.ts";
+import { directory, opening, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
 
 /** A file of the journal of `r1`'s first start: each page is a batch with a byte for a segment. */
@@ -37,7 +37,7 @@ function smallBatches(count: number): DiskFile {
 
 Deno.test("a large journal may hold any number of small batches", () => {
   const disk = new JournalDisk();
-  openDataDirectory(disk, { name: "b1", newReplicaId: () => "r1" });
+  openDataDirectory(disk, opening);
   openLog(disk).close();
   const segment = `${directory}/00000001-0000000000000001.segment`;
   const large: Disk = Object.create(disk);

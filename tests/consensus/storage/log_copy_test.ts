@@ -1,29 +1,36 @@
 import { assertEquals } from "@std/assert";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { copyLog } from "../../../lib/consensus/storage/log_copy.ts";
-import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import {
   allEntries,
   change,
   commands,
-  identity,
   membershipOf,
   openLog,
   storeSnapshot,
   trim,
 } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
+import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 
 const alone = membershipOf("r9");
 const last = new Uint8Array([1, 2, 3]);
 
 function openCopy(disk: JournalDisk) {
-  return openSegmentLog(disk, {
-    identity: { ...identity, group: "p/1/0@2" },
-    directory: "groups/00000002",
-    bootstrap: alone,
-    segmentBytes: 500,
-  });
+  const place = { group: "p/1/0@2", directory: "groups/00000002" };
+  return openLog(disk, { ...place, bootstrap: alone, segmentBytes: 500 });
+}
+
+/** Closes a log, and copies it as it is opened again; the copy is opened again, too. */
+async function copied(disk: JournalDisk, from: LogStore, term = 0, commands: Uint8Array[] = []) {
+  from.close();
+  const source = openLog(disk, { segmentBytes: 500 });
+  const to = openCopy(disk);
+  let pauses = 0;
+  const pause = () => Promise.resolve(void (pauses += 1));
+  await copyLog(source, to, { membership: alone, term, commands, pause });
+  to.close();
+  return { source, copy: openCopy(disk), pauses };
 }
 
 Deno.test("a copy has the same entries, no old membership, and a term above all that was", async () => {
@@ -31,22 +38,8 @@ Deno.test("a copy has the same entries, no old membership, and a term above all 
   const from = openLog(disk, { segmentBytes: 500 });
   from.append({ term: 4, vote: "r2", commit: 3 }, commands(1, 40, 4));
   from.append(null, [change(41, 4, membershipOf("r1", "r2")), ...commands(42, 45, 4)]);
-  from.close();
-  const source = openLog(disk, { segmentBytes: 500 });
-  const to = openCopy(disk);
-  let pauses = 0;
-  await copyLog(source, to, {
-    membership: alone,
-    term: 7,
-    commands: [last],
-    pause: () => {
-      pauses += 1;
-      return Promise.resolve();
-    },
-  });
+  const { source, copy, pauses } = await copied(disk, from, 7, [last]);
   assertEquals(pauses, 1);
-  to.close();
-  const copy = openCopy(disk);
   const entries = allEntries(source);
   const expected = entries.map((entry) =>
     entry.kind === EntryKind.membership
@@ -68,21 +61,14 @@ Deno.test("a log that begins at a snapshot is copied with it, under the new memb
   const first = from.segmentStarts()[1].first;
   const state = new Uint8Array(2_000_000).map((_, at) => at % 251);
   trim(from, storeSnapshot(from, first - 1, 3, state));
-  from.close();
-  const source = openLog(disk, { segmentBytes: 500 });
-  const to = openCopy(disk);
-  const pause = () => Promise.resolve();
-  await copyLog(source, to, { membership: alone, term: 0, commands: [], pause });
-  to.close();
-  const copy = openCopy(disk);
+  const { source, copy } = await copied(disk, from);
   assertEquals(copy.firstIndex(), first);
   assertEquals(allEntries(copy), allEntries(source));
   assertEquals(copy.recovered.baseMembership, alone);
   assertEquals(copy.recovered.hardState, { term: 3, vote: null, commit: first - 1 });
-  const reader = copy.openSnapshot(first - 1)!;
+  using reader = copy.openSnapshot(first - 1)!;
   assertEquals(reader.read(0, reader.size), state);
   assertEquals(reader.meta.membership, alone);
-  reader.close();
 });
 
 Deno.test("a log whose trim was interrupted is copied from its base on", async () => {
@@ -91,11 +77,7 @@ Deno.test("a log whose trim was interrupted is copied from its base on", async (
   for (let at = 1; at <= 60; at += 10) from.append(null, commands(at, at + 9, 3));
   const { first } = from.segmentStarts()[1];
   from.noteBase(storeSnapshot(from, first - 1, 3, new Uint8Array(9)));
-  from.close();
-  const source = openLog(disk, { segmentBytes: 500 });
+  const { source, copy } = await copied(disk, from);
   assertEquals(source.firstIndex(), 1);
-  const to = openCopy(disk);
-  const pause = () => Promise.resolve();
-  await copyLog(source, to, { membership: alone, term: 0, commands: [], pause });
-  assertEquals(allEntries(to), allEntries(source).slice(first - 1));
+  assertEquals(allEntries(copy), allEntries(source).slice(first - 1));
 });

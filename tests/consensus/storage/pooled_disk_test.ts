@@ -1,7 +1,7 @@
 /** More files than descriptors: users of a pooled disk notice nothing but time. */
 
-import { assert, assertEquals, assertThrows } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { assert, assertEquals } from "@std/assert";
+import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
   type Disk,
@@ -12,28 +12,21 @@ import { readOrCorrupt } from "../../../lib/consensus/storage/corrupt_file.ts";
 import { PooledDisk } from "../../../lib/consensus/storage/pooled_disk.ts";
 import { allEntries, command, commands, openLog, storeSnapshot } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
+import { before } from "./hooks.ts";
+import { codeOf, throwsWith } from "../../refusals.ts";
 
 /** A disk that counts its open files, and has a limit as a process has. */
 class CountingDisk extends JournalDisk {
   openFiles = 0;
   mostOpen = 0;
   limit = Infinity;
-  syncs = 0;
 
   override open(path: string, mode: "read" | "write" | "create"): DiskFile {
     if (this.openFiles >= this.limit) throw new NoDescriptorError("open", path, null);
     const file = super.open(path, mode);
     this.openFiles += 1;
     this.mostOpen = Math.max(this.mostOpen, this.openFiles);
-    const { close, syncNow } = file;
-    file.close = () => {
-      this.openFiles -= 1;
-      close.call(file);
-    };
-    file.syncNow = () => {
-      this.syncs += 1;
-      syncNow.call(file);
-    };
+    before(file, "close", () => this.openFiles -= 1);
     return file;
   }
 }
@@ -41,13 +34,12 @@ class CountingDisk extends JournalDisk {
 const text = (file: DiskFile) => {
   const bytes = new Uint8Array(file.size());
   file.readAt(0, bytes);
-  return new TextDecoder().decode(bytes);
+  return textOf(bytes);
 };
-const bytes = (value: string) => new TextEncoder().encode(value);
 
 function create(disk: Disk, path: string, content = path): DiskFile {
   const file = disk.open(path, "create");
-  file.writeAt(0, bytes(content));
+  file.writeAt(0, utf8(content));
   file.syncNow();
   return file;
 }
@@ -83,10 +75,10 @@ Deno.test("a file whose writes are not synced is synced before its descriptor go
   const inner = new CountingDisk();
   const pool = new PooledDisk(inner, 1);
   const file = pool.open("a", "create");
-  file.writeAt(0, bytes("unsynced"));
-  const { syncs } = inner;
+  file.writeAt(0, utf8("unsynced"));
+  const syncs = inner.syncedPaths.length;
   create(pool, "b");
-  assertEquals(inner.syncs - syncs, 2, "one more than b needs");
+  assertEquals(inner.syncedPaths.length - syncs, 2, "one more than b needs");
   assertEquals(text(file), "unsynced");
   inner.failSyncs = true;
   file.syncNow();
@@ -96,16 +88,16 @@ Deno.test("a sync that fails while a file is closed for others fails only that f
   const inner = new CountingDisk();
   const pool = new PooledDisk(inner, 1);
   const file = pool.open("a", "create");
-  file.writeAt(0, bytes("lost"));
+  file.writeAt(0, utf8("lost"));
   inner.failSyncs = true;
   const other = pool.open("b", "create");
   inner.failSyncs = false;
-  other.writeAt(0, bytes("kept"));
+  other.writeAt(0, utf8("kept"));
   assertEquals(text(other), "kept");
   // To read it is no proof of rot either: what was written may be lost.
   const read = () => readOrCorrupt(file, "a", 0, new Uint8Array(4));
-  for (const act of [() => file.syncNow(), () => file.writeAt(0, bytes("x")), read]) {
-    assertEquals(assertThrows(act, TrilogError).code, "disk_failed");
+  for (const act of [() => file.syncNow(), () => file.writeAt(0, utf8("x")), read]) {
+    throwsWith("disk_failed", act);
   }
 });
 
@@ -131,7 +123,7 @@ Deno.test("a file that is being synced keeps its descriptor until that has ended
   const inner = new CountingDisk();
   const pool = new PooledDisk(inner, 4);
   const file = pool.open("a", "create");
-  file.writeAt(0, bytes("a"));
+  file.writeAt(0, utf8("a"));
   const synced = file.sync();
   for (const name of ["b", "c", "d", "e"]) create(pool, name);
   assertEquals([inner.openFiles, pool.descriptors], [3, 4], "the sync has a descriptor, too");
@@ -145,11 +137,11 @@ Deno.test("of many files that are synced together most wait for the disk", async
   const inner = new CountingDisk();
   const pool = new PooledDisk(inner, 8);
   const files = Array.from({ length: 20 }, (_, at) => pool.open(`f${at}`, "create"));
-  for (const file of files) file.writeAt(0, bytes("x"));
+  for (const file of files) file.writeAt(0, utf8("x"));
   const syncs = files.map((file) => file.sync());
   assert(pool.descriptors <= 10, `${pool.descriptors} descriptors`);
   await Promise.all(syncs);
-  const after = new JournalDisk(inner.imageAfter(inner.count, { kind: "lost" }));
+  const after = inner.afterPowerLoss();
   assertEquals(after.list("").length, 0, "no directory was synced");
   assertEquals(files.map(text), files.map(() => "x"));
 });
@@ -163,8 +155,7 @@ Deno.test("where the process has no descriptor left, the pool gives up its own",
   files.forEach((file, at) => assertEquals(text(file), `f${at}`));
   inner.limit = 0;
   files.forEach((file) => file.close());
-  const refused = assertThrows(() => pool.open("f0", "read"), TrilogError);
-  assertEquals(refused.code, "disk_full");
+  throwsWith("disk_full", () => pool.open("f0", "read"));
   inner.limit = 1;
   assertEquals(text(pool.open("f0", "read")), "f0", "it goes on when there is one again");
 });
@@ -176,16 +167,10 @@ Deno.test("a log refuses entries while no file can be opened, and goes on by its
   log.syncNow();
   storeSnapshot(log, 20, 1);
   inner.limit = 0;
-  let refused = 0;
-  for (let index = 41; index <= 60; index += 1) {
-    try {
-      log.append(null, [command(log.lastIndex() + 1, 1)]);
-    } catch (thrown) {
-      assertEquals((thrown as TrilogError).code, "disk_full");
-      refused += 1;
-    }
-  }
-  assert(refused > 0, "a new segment needs a file");
+  const append = () => log.append(null, [command(log.lastIndex() + 1, 1)]);
+  const codes = new Set(Array.from({ length: 20 }, () => codeOf(append)));
+  codes.delete("none");
+  assertEquals([...codes], ["disk_full"], "a new segment needs a file");
   inner.limit = Infinity;
   for (let next = log.lastIndex() + 1; next <= 60; next += 1) log.append(null, [command(next, 1)]);
   log.syncNow();
@@ -203,7 +188,7 @@ Deno.test("entries that cannot be read for want of a descriptor have not rotted"
   const others = Array.from({ length: 4 }, (_, at) => create(pool, `f${at}`));
   for (const file of others) file.close();
   inner.limit = 0;
-  assertEquals(assertThrows(() => log.read(1, 1), TrilogError).code, "disk_full");
+  throwsWith("disk_full", () => log.read(1, 1));
   inner.limit = Infinity;
   assertEquals(log.read(1, 1), [command(1, 1)]);
 });
@@ -212,14 +197,13 @@ Deno.test("a log takes nothing more when the name of its new segment cannot be s
   const disk = new JournalDisk();
   const log = openLog(disk, { segmentBytes: 500 });
   while (log.bytes() < 500) log.append(null, [command(log.lastIndex() + 1, 1)]);
-  const syncDirectory = disk.syncDirectory.bind(disk);
-  disk.syncDirectory = (path) => {
+  const heal = before(disk, "syncDirectory", (path) => {
     throw new NoDescriptorError("sync directory", path, null);
-  };
+  });
   const next = command(log.lastIndex() + 1, 1);
-  assertEquals(assertThrows(() => log.append(null, [next]), TrilogError).code, "disk_failed");
-  disk.syncDirectory = syncDirectory;
+  throwsWith("disk_failed", () => log.append(null, [next]));
+  heal();
   // After a crash the new segment may count, and a vote in the one before would be forgotten.
   const vote = { term: 9, vote: "r2", commit: 0 };
-  assertEquals(assertThrows(() => log.append(vote, []), TrilogError).code, "disk_failed");
+  throwsWith("disk_failed", () => log.append(vote, []));
 });

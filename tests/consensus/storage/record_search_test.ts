@@ -11,6 +11,7 @@ import {
 import { RecordSearch } from "../../../lib/consensus/storage/record_search.ts";
 import { command, directory, openLog } from "./fixtures.ts";
 import { JournalDisk } from "./journal_disk.ts";
+import { throwsWith } from "../../refusals.ts";
 
 Deno.test("the checksum of any stretch is that of CRC-32, from any seed", () => {
   const random = new Prng(7);
@@ -72,12 +73,6 @@ Deno.test("a log with one bad byte before deceptive payloads opens as rot", () =
   const size = file.size();
   file.writeAt(size - 700_000, new Uint8Array([0xff]));
   const damaged = new JournalDisk(disk.image());
-  let message = "";
-  try {
-    openLog(damaged);
-  } catch (thrown) {
-    message = String(thrown);
-  }
-  assert(message.includes("it was synced up to"), message);
+  throwsWith("corrupt", () => openLog(damaged), "it was synced up to");
   assert(damaged.bytesRead < 5 * size, `${damaged.bytesRead} of ${size} bytes were read`);
 });

@@ -12,7 +12,9 @@ import {
   command,
   commands,
   directory,
+  opening,
   openLog,
+  pathsOf,
   storeSnapshot,
   trim,
 } from "./fixtures.ts";
@@ -25,7 +27,7 @@ const hardState = { term: 4, vote: "r2", commit: 20 };
 /** A log of several segments on a snapshot, closed properly. */
 function soundImage(): Image {
   const disk = new JournalDisk();
-  openDataDirectory(disk, { newReplicaId: () => "r1", name: "a1" }).close();
+  openDataDirectory(disk, opening).close();
   const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
   for (let index = 1; index < LAST_INDEX; index += 3) {
     log.append({ ...hardState, commit: index - 1 }, commands(index, index + 2, 1));
@@ -37,7 +39,7 @@ function soundImage(): Image {
 }
 
 const sound = soundImage();
-const segments = [...sound.keys()].filter((path) => path.endsWith(".segment")).sort();
+const segments = pathsOf(sound, ".segment");
 const newest = segments[segments.length - 1];
 const mark = `${directory}/synced`;
 
@@ -68,21 +70,13 @@ function assertWhole(image: Image, what: string): void {
 /** Opening must fail, name file and offset, and leave the disk as it was. */
 function assertFenced(image: Image, file: string, atMost: number, what: string): void {
   const disk = new JournalDisk(image);
-  let thrown: unknown = null;
-  try {
-    openLog(disk, { segmentBytes: SEGMENT_BYTES });
-  } catch (error) {
-    thrown = error;
-  }
-  assert(thrown instanceof CorruptFileError, `${what}: ${thrown}`);
+  const open = () => openLog(disk, { segmentBytes: SEGMENT_BYTES });
+  const thrown = assertThrows(open, CorruptFileError, "", what);
   assertEquals(thrown.file, file, what);
   assert(thrown.offset <= atMost, `${what}: offset ${thrown.offset}`);
   assertEquals(disk.count, 0, `${what}: the disk was changed`);
-  const faults = verifyDirectory(disk);
-  assert(
-    faults.some((fault) => fault.file === file),
-    `${what}: verify says ${JSON.stringify(faults)}`,
-  );
+  const named = verifyDirectory(disk).map((fault) => fault.file);
+  assert(named.includes(file), `${what}: verify names ${named}`);
 }
 
 Deno.test("a log that was closed properly has no faults", () => {
@@ -177,7 +171,7 @@ Deno.test("a newest segment that is empty, cut behind its header or gone fences 
   assertFenced(withFile(newest, null), mark, 0, "the mark names it");
   const unmarked = new Map(withFile(newest, null));
   unmarked.delete(mark);
-  const index = [...sound.keys()].filter((path) => path.endsWith(".index")).at(-1)!;
+  const index = pathsOf(sound, ".index").at(-1)!;
   assertFenced(unmarked, index, 0, "the index of the one before proves that it was there");
 });
 
@@ -237,8 +231,7 @@ Deno.test("another group's segment under this group's name fences the log", () =
 });
 
 Deno.test("a segment under another's number fences the log", () => {
-  const image = new Map(sound);
-  image.set(segments[1], sound.get(segments[0])!);
+  const image = withFile(segments[1], sound.get(segments[0])!);
   assertThrows(() => open(image), CorruptFileError, segments[1]);
 });
 
@@ -263,8 +256,7 @@ Deno.test("an empty segment is damage wherever it is: it was synced before it ha
 });
 
 Deno.test("a file of a newer format version is refused and left alone", () => {
-  const paths = [newest, segments[0]];
-  for (const path of paths) {
+  for (const path of [newest, segments[0]]) {
     const bytes = sound.get(path)!.slice();
     bytes.set(preamble("trilogSG", FORMAT_VERSION + 1));
     const disk = new JournalDisk(withFile(path, bytes));
@@ -280,8 +272,7 @@ Deno.test("a disk that cannot read a segment back is as bad as one that rots", (
 });
 
 Deno.test("a read of entries that have rotted since is refused by file and offset", () => {
-  const image = new Map([...sound].map(([path, bytes]) => [path, bytes.slice()]));
-  const disk = new JournalDisk(image);
+  const disk = new JournalDisk(sound);
   const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
   const path = segments[1];
   const file = disk.open(path, "write");
@@ -294,7 +285,7 @@ Deno.test("a read of entries that have rotted since is refused by file and offse
 });
 
 Deno.test("damage of an index file costs only a scan", () => {
-  const indexes = [...sound.keys()].filter((path) => path.endsWith(".index"));
+  const indexes = pathsOf(sound, ".index");
   assert(indexes.length > 1, "closed segments have index files");
   for (const path of indexes) {
     for (let position = 0; position < sound.get(path)!.length; position += 5) {
@@ -310,12 +301,8 @@ Deno.test("damage of the snapshot under the log is found, wherever it is", () =>
   for (let position = 0; position < bytes.length; position += 1) {
     const image = flipped(path, position);
     assertEquals(verifyDirectory(new JournalDisk(image)).map(({ file }) => file), [path]);
-    assertThrows(
-      () => open(image).openSnapshot(10)!.read(0, 1_000),
-      CorruptFileError,
-      path,
-      `at ${position}`,
-    );
+    const read = () => open(image).openSnapshot(10)!.read(0, 1_000);
+    assertThrows(read, CorruptFileError, path, `at ${position}`);
   }
   assertThrows(() => open(withFile(path, null)), CorruptFileError, "snapshot under the log");
   assertThrows(() => open(withFile(path, bytes.slice(0, -1))), CorruptFileError, path);

@@ -2,7 +2,6 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
 import { SegmentSize } from "../../../lib/consensus/storage/segment_size.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import {
@@ -10,8 +9,6 @@ import {
   command,
   commands,
   directory,
-  founders,
-  identity,
   openLog,
   storeSnapshot,
   trim,
@@ -138,11 +135,7 @@ Deno.test("readers at the end read little more than what is new, and others go b
   }
   assertEquals(log.read(299, 1), [command(299, 1, 100)]);
   log.append(null, [command(299, 2, 50), command(300, 2, 50)]);
-  assertEquals(log.read(298, 1e6), [
-    command(298, 1, 100),
-    command(299, 2, 50),
-    command(300, 2, 50),
-  ]);
+  assertEquals(log.read(298, 1e6), [command(298, 1, 100), ...commands(299, 300, 2, 50)]);
 });
 
 Deno.test("marks sync nothing, and repeat nothing that is stated already", () => {
@@ -187,13 +180,7 @@ Deno.test("segments are small on a small disk and under a small limit, and no sm
 
 Deno.test("the log of another replica of the same group is refused, and left as it is", () => {
   const disk = new JournalDisk();
-  const open = (replica: string) =>
-    openSegmentLog(disk, {
-      identity: { ...identity, replica },
-      directory,
-      bootstrap: founders,
-      segmentBytes,
-    });
+  const open = (replica: string) => openLog(disk, { replica });
   const log = open("r1");
   log.append(null, commands(1, 3, 1));
   log.close();

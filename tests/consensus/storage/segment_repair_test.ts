@@ -6,13 +6,14 @@ import { verifyDirectory } from "../../../lib/consensus/storage/inspect.ts";
 import type { Entry } from "../../../lib/consensus/raft/types.ts";
 import { segmentName } from "../../../lib/consensus/storage/layout.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
-import { CorruptFileError } from "../../../lib/consensus/storage/corrupt_file.ts";
+import { CorruptFileError, unlessCorrupt } from "../../../lib/consensus/storage/corrupt_file.ts";
 import {
   allEntries,
   command,
   commands,
   directory,
   openLog,
+  pathsOf,
   storeSnapshot,
   trim,
 } from "./fixtures.ts";
@@ -21,7 +22,8 @@ import { type Fate, type Image, JournalDisk } from "./journal_disk.ts";
 const SEGMENT_BYTES = 900;
 
 /** A log with hard states between entries, superseded entries and several segments. */
-function written(disk: JournalDisk): LogStore {
+function written(): Image {
+  const disk = new JournalDisk();
   const log = openLog(disk, { segmentBytes: SEGMENT_BYTES });
   log.append({ term: 1, vote: "r1", commit: 0 }, commands(1, 4, 1));
   log.append({ term: 2, vote: "r2", commit: 2 }, []);
@@ -34,41 +36,38 @@ function written(disk: JournalDisk): LogStore {
   }
   log.append({ term: 4, vote: "r3", commit: 39 }, commands(40, 41, 4));
   log.close();
-  return log;
+  return disk.image();
 }
 
-const healthy = new JournalDisk();
-written(healthy);
-const sound = healthy.image();
+const sound = written();
 const expected = allEntries(openLog(new JournalDisk(sound), { segmentBytes: SEGMENT_BYTES }));
+
+/** Mends the segment of an entry from `all`; returns the number of steps. */
+function mendAll(log: LogStore, index: number, all: readonly Entry[], give = Infinity): number {
+  let damage = log.findDamage(index);
+  assert(damage !== null, "what cannot be read is damage");
+  let steps = 0;
+  for (; damage !== null; steps += 1) {
+    damage = log.mend(damage, all.slice(damage.first - 1, damage.last).slice(0, give));
+  }
+  return steps;
+}
 
 /** Repairs what a read of the whole log runs into; `give`: how many entries a peer gives at once. */
 function repairAll(log: LogStore, give: number): number {
   let repaired = 0;
   for (let next = log.firstIndex(); next <= log.lastIndex();) {
-    try {
-      next += log.read(next, 200).length;
-    } catch (thrown) {
-      if (!(thrown instanceof CorruptFileError)) throw thrown;
-      let damage = log.findDamage(next);
-      assert(damage !== null, "what cannot be read is damage");
-      while (damage !== null) {
-        const { first, last } = damage;
-        const wanted = expected.filter(({ index }) => index >= first && index <= last);
-        damage = log.mend(damage, wanted.slice(0, give));
-        repaired += 1;
-      }
-    }
+    const entries = unlessCorrupt(() => log.read(next, 200));
+    next += entries?.length ?? 0;
+    if (entries === null) repaired += mendAll(log, next, expected, give);
   }
   return repaired;
 }
 
 /** Opens a log that must be sound and hold these entries, with its index files and by a scan. */
 function reopened(image: Image, entries: readonly Entry[]): LogStore {
-  assertEquals(
-    verifyDirectory(new JournalDisk(image)).filter(({ file }) => file !== "identity"),
-    [],
-  );
+  const faults = verifyDirectory(new JournalDisk(image));
+  assertEquals(faults.filter(({ file }) => file !== "identity"), []);
   const unindexed = new Map([...image].filter(([path]) => !path.endsWith(".index")));
   const logs = [image, unindexed].map((files) => openLog(new JournalDisk(files)));
   for (const log of logs) assertEquals(allEntries(log), entries);
@@ -86,7 +85,7 @@ function damagedLog(bytes: number) {
 }
 
 function closedSegments(image: Image): string[] {
-  return [...image.keys()].filter((path) => path.endsWith(".segment")).sort().slice(0, -1);
+  return pathsOf(image, ".segment").slice(0, -1);
 }
 
 Deno.test("whatever stretch of a closed segment is damaged, its entries are there again afterwards", () => {
@@ -103,12 +102,7 @@ Deno.test("whatever stretch of a closed segment is damaged, its entries are ther
       const length = random.pick([1, 20, 200, size]);
       for (let at = from; at < Math.min(size, from + length); at += 1) bytes[at] ^= 0x5a;
       disk.open(path, "write").writeAt(0, bytes);
-      let damaged = true;
-      try {
-        damaged = allEntries(log).length !== expected.length;
-      } catch (thrown) {
-        assert(thrown instanceof CorruptFileError);
-      }
+      const damaged = unlessCorrupt(() => allEntries(log))?.length !== expected.length;
       const times = repairAll(log, random.pick([1, 3, 100]));
       repaired += Number(times > 0);
       assertEquals(times > 0, damaged);
@@ -128,17 +122,12 @@ Deno.test("damage in the newest segment closes it, and neither term nor vote is 
   log.append({ term: 1, vote: "r1", commit: 0 }, commands(1, 5, 1));
   log.append({ term: 7, vote: "r2", commit: 3 }, commands(6, 9, 7));
   log.syncNow();
-  const [path] = [...disk.image().keys()].filter((name) => name.endsWith(".segment"));
+  const [path] = pathsOf(disk.image(), ".segment");
   const size = disk.image().get(path)!.length;
   disk.open(path, "write").writeAt(size - 600, new Uint8Array(600));
   assertThrows(() => allEntries(log), CorruptFileError);
-  let damage = log.findDamage(9);
-  assert(damage !== null);
   const all = [...commands(1, 5, 1), ...commands(6, 9, 7)];
-  while (damage !== null) {
-    const { first, last } = damage;
-    damage = log.mend(damage, all.filter(({ index }) => index >= first && index <= last));
-  }
+  mendAll(log, 9, all);
   assertEquals(allEntries(log), all);
   log.append(null, commands(10, 11, 7));
   log.close();
@@ -185,7 +174,7 @@ Deno.test("a segment is repaired in two places, again and again, and not without
   for (let round = 0; round < 3; round += 1) {
     const file = disk.open(closedSegments(sound)[0], "write");
     for (const at of [400, file.size() - 20]) file.writeAt(at, new Uint8Array(20).fill(9));
-    disk.capacityBytes = disk.usedBytes + 300;
+    disk.fill(300);
     const before = disk.count;
     assertThrows(() => repairAll(log, 100), Error, "no space left");
     assertEquals(disk.count, before);
