@@ -29,14 +29,14 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
   mux.register(
     new KafkaGateway({
       ...options,
-      managers: broker.managers,
+      managers: broker.queue.managers,
       // What is stored here proves a level, also while no manager answers.
       level: () => Math.max(broker.level, directory.level),
       levelHeard: broker.registering ?? Promise.resolve(),
       freeBytes: () => options.disk.freeBytes(),
       managersLog: () => {
         const request = { group: MANAGERS_GROUP, after: 0 };
-        return broker.managers.request(raftViewMethod, request, VIEW_MS);
+        return broker.queue.managers.request(raftViewMethod, request, VIEW_MS);
       },
       queue: broker.queue,
       groups: broker.queue.groups,

@@ -17,16 +17,11 @@ export const MANAGERS_GROUP = "metadata";
 /** Longer words are cut. */
 const MOST_CHARACTERS = 160;
 
-type Describe = (command: Uint8Array) => string;
-
-const inSession = (describe: Describe): Describe => (command) =>
-  describeSessionCommand(command, describe);
-
-/** Groups by name; all others are partitions of the queue, or homes of groups. */
-const groups: Readonly<Record<string, Describe>> = {
-  atm: inSession(bankApp.describeCommand),
-  kv: inSession(kvApp.describeCommand),
-  [MANAGERS_GROUP]: inSession(describeMetadataCommand),
+/** Groups with sessions, by name; all others are partitions of the queue, or homes of groups. */
+const groups: Readonly<Record<string, (command: Uint8Array) => string>> = {
+  atm: bankApp.describeCommand,
+  kv: kvApp.describeCommand,
+  [MANAGERS_GROUP]: describeMetadataCommand,
 };
 
 /**
@@ -43,7 +38,9 @@ export function describeEntry(
   try {
     const text = kind === EntryKind.membership
       ? describeMembership(data)
-      : groups[group]?.(data) ?? describePartitionCommand(data, baseOffset);
+      : groups[group] !== undefined
+      ? describeSessionCommand(data, groups[group])
+      : describePartitionCommand(data, baseOffset);
     return text.length > MOST_CHARACTERS ? `${text.slice(0, MOST_CHARACTERS - 3)}...` : text;
   } catch {
     return "not a command of this version";

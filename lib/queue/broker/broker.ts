@@ -13,7 +13,6 @@ import { type MetricFamily, single } from "../../base/metrics.ts";
 import { every } from "../../base/periodic.ts";
 import type { PartitionRequest } from "../client/access.ts";
 import { Client } from "../client/client.ts";
-import type { Managers } from "../client/managers.ts";
 import {
   advanceMethod,
   type Assignments,
@@ -226,11 +225,6 @@ export class Broker {
   /** Resolves when this broker is registered and knows level and partitions; null: it does. */
   get registering(): Promise<void> | null {
     return this.registration?.promise ?? null;
-  }
-
-  /** The managers, as this broker finds them. */
-  get managers(): Managers {
-    return this.queue.managers;
   }
 
   /** Address that others dial. */

@@ -57,12 +57,9 @@ export function serveTransactions({ access, queue, handle, keeperOf }: Transacti
     for (const { topic } of partitions) access.authorize(principal, "produce", topic);
     const keeper = await keeperOf(home);
     requireOwn(access, home, id, principal);
-    const homes = [...new Set(groups.map(homeOf))];
-    const wanted = [
-      ...partitions,
-      ...homes.map((partition) => ({ topic: HOMES_TOPIC, partition })),
-    ];
-    const places = await Promise.all(wanted.map((one) => placeOf(queue, one)));
+    const homes = [...new Set(groups.map(homeOf))]
+      .map((partition) => ({ topic: HOMES_TOPIC, partition }));
+    const places = await Promise.all([...partitions, ...homes].map((one) => placeOf(queue, one)));
     requireWaiting(call);
     await keeper.join(id, request, places);
     return {};
@@ -100,10 +97,7 @@ export function serveTransactions({ access, queue, handle, keeperOf }: Transacti
   }, "peers");
 }
 
-async function placeOf(
-  queue: Client,
-  { topic, partition }: Pick<Place, "topic" | "partition">,
-): Promise<Place> {
+async function placeOf(queue: Client, { topic, partition }: Omit<Place, "groupId">) {
   const { groupId } = await queue.route(topic, partition);
   return { topic, partition, groupId };
 }

@@ -46,11 +46,7 @@ export const compacted: PartitionHandler<typeof compactedMethod> = async (partit
 };
 
 /** The first message at or after `timeMs` by the producers' clocks, or the end. */
-async function offsetAt(
-  partition: ServedPartition,
-  timeMs: number,
-  reads: Reads,
-): Promise<number> {
+async function offsetAt(partition: ServedPartition, timeMs: number, reads: Reads): Promise<number> {
   const { machine, replica } = partition;
   for (let next = partition.startOffset;;) {
     const place = machine.searchFrom(timeMs, next);
@@ -67,9 +63,7 @@ async function offsetAt(
       const offset = firstOffsetAt(batch, timeMs, partition.startOffset);
       if (offset !== null) return offset;
     }
-    if (part.batches.length === 0) {
-      throw unwritten(partition, "look up a time in", part.nextOffset);
-    }
+    if (part.batches.length === 0) throw unwritten(partition, "look up a time in", part.nextOffset);
     // Other work goes on in between; the replica may be closed then.
     await replica.readBarrier();
     next = Math.max(part.nextOffset, partition.startOffset);

@@ -20,7 +20,7 @@ import {
   MOST_ENDED,
 } from "../partition/commands.ts";
 import type { PartitionMachine } from "../partition/machine.ts";
-import { requirePresent } from "../partition/transactions.ts";
+import { requirePresent, TRANSACTIONS_SINCE } from "../partition/transactions.ts";
 import {
   type AnswerOf,
   HOMES,
@@ -29,20 +29,19 @@ import {
   takesPartMethod,
 } from "../protocol/mod.ts";
 
-/** Level from which on batches may belong to transactions. */
-const TRANSACTIONS_SINCE = 2;
 /** Less than clients allow for one attempt. */
 const REQUEST_MS = 2_500;
 /** A transaction that is open for so long may have lost its coordinator, or its end here. */
 const DOUBTFUL_MS = 15 * 60_000;
 
 type Question = Omit<RequestOf<typeof takesPartMethod>, keyof PartitionRequest>;
+type Answer = AnswerOf<typeof takesPartMethod>;
 
 /** The homes that coordinate transactions, as a partition's leader sees them. */
 export interface Coordinators {
   /** Resolves when partitions may have the level that transactions need. */
   prepare(): Promise<void>;
-  takesPart(question: Question): Promise<AnswerOf<typeof takesPartMethod>>;
+  takesPart(question: Question): Promise<Answer>;
 }
 
 const NO_COORDINATORS: Coordinators = {
@@ -52,10 +51,7 @@ const NO_COORDINATORS: Coordinators = {
 };
 
 /** Asks the home that coordinates the producer's transactions. */
-export function takesPart(
-  homes: HomesAccess,
-  question: Question,
-): ReturnType<Coordinators["takesPart"]> {
+export function takesPart(homes: HomesAccess, question: Question): Promise<Answer> {
   const home = question.producerId % HOMES;
   return askHome(homes, home, takesPartMethod, question, { deadlineMs: REQUEST_MS });
 }
@@ -155,7 +151,7 @@ export class Participation {
     const { producerId, producerEpoch } = header;
     const { replica, label } = this.partition;
     const { term } = replica.raft;
-    let answer: AnswerOf<typeof takesPartMethod>;
+    let answer: Answer;
     do {
       asked.isOutdated = false;
       answer = await this.ask(producerId, producerEpoch);
@@ -172,7 +168,7 @@ export class Participation {
     this.admitted.set(producerId, asked);
   }
 
-  private ask(producerId: number, producerEpoch: number): ReturnType<Coordinators["takesPart"]> {
+  private ask(producerId: number, producerEpoch: number): Promise<Answer> {
     const { topic, partition, groupId } = this.partition;
     const place = { topic, partition, groupId };
     return this.coordinators.takesPart({ producerId, producerEpoch, place });

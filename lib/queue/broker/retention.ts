@@ -95,7 +95,8 @@ export class Retention {
       });
       return this.propose(partition, { kind: "trim", index });
     }
-    const holdsMessages = lastSegmentHoldsMessages(partition);
+    const last = replica.store.segmentStarts().at(-1);
+    const holdsMessages = last !== undefined && machine.offsetFrom(last.first) < machine.endOffset;
     if (isStampDue(holdsMessages, replica.raft.lastTimeMs, settings, nowMs)) {
       this.propose(partition, { kind: "stamp" });
     }
@@ -171,11 +172,6 @@ export function drops({ machine, replica: { store } }: ServedPartition, trimTo: 
   const dropped = store.segmentStarts().filter(({ first }) => first < trimTo);
   const bytes = dropped.reduce((sum, segment) => sum + segment.bytes, 0);
   return isWorthATrim(machine.offsetFrom(trimTo) - machine.startOffset, bytes);
-}
-
-function lastSegmentHoldsMessages({ machine, replica: { store } }: ServedPartition): boolean {
-  const last = store.segmentStarts().at(-1);
-  return last !== undefined && machine.offsetFrom(last.first) < machine.endOffset;
 }
 
 /** The log's segments, as retention plans with them. */

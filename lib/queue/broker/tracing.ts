@@ -28,11 +28,8 @@ interface Arrival {
 }
 
 /** Messages that one client has fetched one after the other. */
-interface Reading {
-  readonly client: string;
-  readonly host: string;
+interface Reading extends Receiver {
   readonly offset: number;
-  readonly fromMs: number;
   endOffset: number;
   toMs: number;
 }

@@ -83,7 +83,7 @@ export class UpkeepService {
     const { machine: { state }, sizeOf } = this.options;
     for (const { groupId, replicas } of moves) {
       const isCopy = replicas.length > state.recordOf(groupId)!.replicas.length;
-      if (isCopy) this.room.bytes -= copyBytes(groupId, { sizeOf });
+      if (isCopy) this.room.bytes -= copyBytes(sizeOf(groupId));
     }
   }
 

@@ -20,7 +20,7 @@ import {
   removeKafkaMembers,
   replaceKafkaMember,
 } from "../metadata/kafka_groups.ts";
-import { kafkaGroupViews } from "../metadata/kafka_group_views.ts";
+import { kafkaGroupViews } from "../metadata/group_views.ts";
 import {
   type JoinKafkaGroupAnswer,
   joinKafkaGroupMethod,

@@ -167,7 +167,7 @@ export class Crowd {
   }
 
   private takeOver(former: string, id: string): void {
-    const generation = nextGeneration(this.state);
+    const generation = this.state.nextNumber(GENERATIONS);
     this.takeovers.push({ former, id, generation });
     this.group = { ...this.group, generation };
   }
@@ -294,7 +294,7 @@ export function release(
       return partition?.owner === member && partition.generation === generation;
     });
     if (released.length === 0) continue;
-    const generation = nextGeneration(state);
+    const generation = state.nextNumber(GENERATIONS);
     changed.set(name, generation);
     for (const { groupId } of released) {
       const { target } = owned.get(groupId)!;
@@ -380,13 +380,9 @@ function removeMember(
 }
 
 /** Divides the partitions again, grants what is free and stores the group. */
-export function change(
-  state: GroupsState,
-  group: ConsumerGroup,
-  timeMs: number,
-): GroupGeneration {
+export function change(state: GroupsState, group: ConsumerGroup, timeMs: number): GroupGeneration {
   refuseTooMany(state, group.name);
-  const generation = nextGeneration(state);
+  const generation = state.nextNumber(GENERATIONS);
   const { members, strategy } = group;
   const topics = groupTopics(state, group);
   const living = new Set(members.map(({ id }) => id));
@@ -418,12 +414,7 @@ export function change(
   return { generation };
 }
 
-/** One counter serves all groups: a group that was forgotten never gets a number again. */
-function nextGeneration(state: GroupsState): number {
-  return state.nextNumber(GENERATIONS);
-}
-
-/** The counter that rises with every change of any group. */
+/** One counter for every change of any group: a group that was forgotten never gets a number again. */
 export const GENERATIONS = "generation";
 
 /** A group that the next change of this command stores. */
@@ -462,10 +453,8 @@ export function requireGroup(state: GroupsView, act: string, groupName: string):
 export function requireEmpty(state: GroupsState, act: string, groupName: string): void {
   const count = state.memberCount(groupName);
   if (count === 0) return;
-  const message = `Cannot ${act} group ${groupName}: it has ${count} active ${
-    count === 1 ? "member" : "members"
-  }`;
-  throw new TrilogError("group_not_empty", message);
+  const members = `${count} active ${count === 1 ? "member" : "members"}`;
+  throw new TrilogError("group_not_empty", `Cannot ${act} group ${groupName}: it has ${members}`);
 }
 
 /** Throws `invalid_argument` for a member with too many topics; managers take none without any. */

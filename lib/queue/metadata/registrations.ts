@@ -176,13 +176,6 @@ function makeRoom(
   throw new TrilogError("overloaded", `Cannot register ${kind}: ${state}`, { retryable: false });
 }
 
-export function unknownRegistration(
-  act: string,
-  kind: RegistrationKind,
-  id: number,
-): TrilogError {
-  return new TrilogError(
-    kind === "producer" ? "no_such_producer" : "no_such_consumer",
-    `Cannot ${act} ${kind} ${id}: it is not registered`,
-  );
+export function unknownRegistration(act: string, kind: RegistrationKind, id: number): TrilogError {
+  return new TrilogError(`no_such_${kind}`, `Cannot ${act} ${kind} ${id}: it is not registered`);
 }

@@ -14,8 +14,7 @@
 import { limits } from "../../base/limits.ts";
 import { hasItsVoters } from "../protocol/voters.ts";
 import { copiesOf } from "./copies.ts";
-import type { Rearrangement } from "./moves.ts";
-import { mayHold, sharesServer } from "./moves.ts";
+import { mayHold, type Rearrangement, sharesServer } from "./moves.ts";
 import { least, type Load, sharedRacks } from "./placement.ts";
 import { lostMajority } from "./recoveries.ts";
 import { kindOf, type MetadataView, type Partition, type PartitionKind } from "./state.ts";
@@ -55,29 +54,23 @@ interface Budget {
 }
 
 /** What it takes to copy a partition. */
-export function copyBytes(
-  groupId: string,
-  { sizeOf = () => 0 }: Pick<UpkeepWish, "sizeOf">,
-): number {
-  return Math.max(LEAST_COPY_BYTES, sizeOf(groupId));
+export function copyBytes(sizeBytes = 0): number {
+  return Math.max(LEAST_COPY_BYTES, sizeBytes);
 }
 
 /** Partitions whose voters are not the wanted ones yet, although nothing dead is in the way. */
 export function onTheirWay(state: MetadataView): Partition[] {
   return allPartitions(state).filter((partition) =>
     !isSettled(partition) && !lostMajority(state, partition) &&
-    partition.replicas.every((id) => state.brokerOf(id)?.alive === true)
+    areAlive(state, partition)
   );
 }
 
 /** The moves to make now. */
 export function planUpkeep(state: MetadataView, wish: UpkeepWish): Rearrangement[] {
   const busy = onTheirWay(state).length;
-  const budget = {
-    busy,
-    slots: Math.max(0, wish.atOnce - busy),
-    roomBytes: wish.roomBytes ?? Infinity,
-  };
+  const { atOnce, roomBytes = Infinity } = wish;
+  const budget = { busy, slots: Math.max(0, atOnce - busy), roomBytes };
   const planners = KINDS.map((kind) => new Planner(state, wish, kind, budget));
   for (const planner of planners) planner.mend();
   if (mayRebalance(state, wish)) { for (const planner of planners) planner.evenOut(); }
@@ -86,9 +79,11 @@ export function planUpkeep(state: MetadataView, wish: UpkeepWish): Rearrangement
 
 function mayRebalance(state: MetadataView, { rebalancing }: UpkeepWish): boolean {
   if (rebalancing !== "auto") return rebalancing === "all";
-  return allPartitions(state).every(({ replicas }) =>
-    replicas.every((id) => state.brokerOf(id)?.alive === true)
-  );
+  return allPartitions(state).every((partition) => areAlive(state, partition));
+}
+
+function areAlive(state: MetadataView, { replicas }: Partition): boolean {
+  return replicas.every((id) => state.brokerOf(id)?.alive === true);
 }
 
 function allPartitions(state: MetadataView): Partition[] {
@@ -133,7 +128,7 @@ class Planner {
 
   evenOut(): void {
     this.spreadOverRacks();
-    this.evenOutReplicas();
+    while (this.budget.slots > 0 && this.evenOutOneReplica()) this.budget.slots -= 1;
     const still = this.budget.busy === 0 && this.moved.size === 0;
     if (still || this.wish.atOnce === Infinity) this.evenOutLeaders();
   }
@@ -191,7 +186,7 @@ class Planner {
       }
       if (replicas.length === partition.replicas.length) continue;
       this.move(partition, replicas);
-      this.budget.roomBytes -= copyBytes(groupId, this.wish);
+      this.budget.roomBytes -= copyBytes(this.wish.sizeOf?.(groupId));
     }
   }
 
@@ -271,10 +266,6 @@ class Planner {
     );
     if (freer.length === 0) return null;
     return least(freer, (load) => [sharedRacks(load, staying), load.replicas]).replicaId;
-  }
-
-  private evenOutReplicas(): void {
-    while (this.budget.slots > 0 && this.evenOutOneReplica()) this.budget.slots -= 1;
   }
 
   /** Moves one replica from a broker with at least two more to the one with fewer. */

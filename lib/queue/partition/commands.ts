@@ -3,8 +3,8 @@
  * batch as it is (its first byte is the high byte of base offset 0) or a command: a MessagePack
  * array `[code, ...fields]`, whose first byte is 0x90 to 0x9f.
  *
- * Answers are `[0, ...fields]`, or `[1, code, message]` for a refusal. Clients, brokers and the
- * machine encode and decode them here only.
+ * Answers are `[0, fields]`, or `[1, code, message]` for a refusal. They are packed only where they
+ * leave the process. A batch's never does; it has that form to be compared with earlier releases.
  */
 
 import * as t from "../../base/codec.ts";

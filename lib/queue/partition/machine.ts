@@ -37,13 +37,10 @@ import { changePosition, Positions, type PositionTables } from "./positions.ts";
 import { type ActiveProducer, ProducerTable } from "./producers.ts";
 import { RequestTable } from "./requests.ts";
 import { TimeIndex } from "./time_index.ts";
-import { Transactions } from "./transactions.ts";
+import { Transactions, TRANSACTIONS_SINCE } from "./transactions.ts";
 
 /** Highest offset to advance to: far beyond any real one, and no number overflows above it. */
 const HIGHEST_ADVANCE = 2 ** 52;
-
-/** Level from which on batches may belong to transactions. */
-const TRANSACTIONS_SINCE = 2;
 
 const SNAPSHOT_VERSION = 2;
 /** It had one list of producers, and requests as producers with one batch. */

@@ -32,6 +32,7 @@ export interface Location {
   readonly count: number;
 }
 
+/** `machine.ts` documents the look-ups that it passes on. */
 export class OffsetIndex {
   private blocks: RunBlock[] = [];
   /** The run that may still grow. */
@@ -47,7 +48,6 @@ export class OffsetIndex {
   /** What a compaction has appended again, all of it before the runs. */
   places = new Places();
 
-  /** Offset of the first message that is kept, or the end offset where there is none. */
   get startOffset(): number {
     return Math.max(this.least, this.places.first?.from ?? this.firstOfRuns);
   }
@@ -113,7 +113,6 @@ export class OffsetIndex {
     return true;
   }
 
-  /** The lowest entry that holds a message; `Infinity` without one. */
   get lowestIndex(): number {
     const ofRuns = this.blocks[0]?.firstIndex ?? this.open?.firstIndex ?? Infinity;
     return Math.min(ofRuns, this.places.lowestIndex());
@@ -147,17 +146,13 @@ export class OffsetIndex {
     if (this.open !== null) this.open = runFrom(this.open, index);
   }
 
-  /**
-   * The entry that holds the message at `offset`, or the first one after it where nothing has
-   * that offset; null at or beyond the end.
-   */
   locate(offset: number): Location | null {
     const place = this.places.at(offset);
     if (place === undefined) return this.runLocation(offset);
     return { index: place.index, baseOffset: place.from, count: place.to - place.from };
   }
 
-  /** The same among the batches that no compaction has touched. */
+  /** As `locate`, among the batches that no compaction has touched. */
   runLocation(offset: number): Location | null {
     const run = this.runAtOffset(offset);
     if (run === null) return null;
@@ -169,21 +164,18 @@ export class OffsetIndex {
     };
   }
 
-  /** The first offset that the batch in entry `index` took; null where that entry took none. */
   baseOffsetOf(index: number): number | null {
     const run = this.runAtIndex(index);
     if (run === null || index < run.firstIndex) return null;
     return run.baseOffset + (index - run.firstIndex) * run.messagesPerEntry;
   }
 
-  /** The first offset that was taken at or after entry `index`, or the end offset. */
   offsetFrom(index: number): number {
     const run = this.runAtIndex(index);
     if (run === null) return this.endOffset;
     return run.baseOffset + Math.max(0, index - run.firstIndex) * run.messagesPerEntry;
   }
 
-  /** How many messages lie from offset `from` to the end. */
   messagesFrom(from: number): number {
     const start = Math.max(from, this.startOffset);
     let missing = 0;

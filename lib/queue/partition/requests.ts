@@ -96,9 +96,8 @@ export class RequestTable {
   /** The table of a snapshot of version 1, which held requests as producers with one batch. */
   static restoreFirstVersion(packed: Packable): RequestTable {
     const table = new RequestTable();
-    for (
-      const { id, batches: [{ baseOffset, timeMs }] } of storedProducers.decode(packed, "requests")
-    ) {
+    for (const { id, batches } of storedProducers.decode(packed, "requests")) {
+      const [{ baseOffset, timeMs }] = batches;
       table.requests.restore(id - ONE_BATCH_PRODUCERS_FROM, { baseOffset, timeMs });
     }
     return table;

@@ -20,6 +20,9 @@ import type { BatchHeader } from "../batch/batch_header.ts";
 import type { EndedTransaction } from "./commands.ts";
 import { MOST_PRODUCERS } from "./producers.ts";
 
+/** Level from which on batches may belong to transactions. */
+export const TRANSACTIONS_SINCE = 2;
+
 const open = t.record({
   producerId: t.whole,
   producerEpoch: t.whole,

@@ -92,7 +92,7 @@ export function runServer(
       listen: listen.endsWith(":0") ? address : listen,
       advertise: address,
       words: passedOn(given, passedFlags),
-      managers: broker.managers,
+      managers: broker.queue.managers,
       newRequestId: randomIdentity,
     });
     cores.start();
