@@ -42,12 +42,13 @@ import { encodeForEntry } from "../../../lib/queue/metadata/moved_groups.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import type { DiskFile } from "../../../lib/consensus/storage/disk.ts";
-import { askMethod } from "../../../lib/queue/protocol/calls.ts";
+import { askMethod, serve } from "../../../lib/queue/protocol/calls.ts";
 import { LOOPBACK, newClient, TestNode } from "../../consensus/net/helpers.ts";
 import { type Attempt, eventually, PATIENCE_MS } from "../../e2e/waiting.ts";
 import { serverOptions } from "../../real_time.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
 import { FlowingTime } from "../../virtual_time.ts";
+import { groupOf, unlimited } from "../metadata/fixture.ts";
 
 export const NAMES = ["b1", "b2", "b3"];
 /** The partition that most tests have. */
@@ -219,15 +220,11 @@ export class ObedientManagers {
     const topics = present.filter((name) => names?.includes(name) ?? name !== HOMES_TOPIC)
       .map((name) => ({
         name,
-        settings: { retentionBytes: 0, retentionMs: 0 },
+        settings: unlimited,
         partitions: wanted.filter(({ topic }) => topic === name)
-          .map(({ partition, groupId, epoch, replicas }) => {
-            return { partition, groupId, epoch, replicas, leader: null, leaderTerm: 0 };
-          }),
+          .map((partition) => ({ ...partition, leader: null, leaderTerm: 0 })),
       }));
-    const brokers = [...this.registered.values()].map(({ id, replicaId, address }) => {
-      return { id, replicaId, address, rack: "", alive: true };
-    });
+    const brokers = [...this.registered.values()].map((broker) => ({ ...broker, alive: true }));
     return { clusterId: CLUSTER, version, topics, brokers, managers: [] };
   }
 
@@ -250,7 +247,7 @@ export class ObedientManagers {
       begun: false,
       leaderTerm: 0,
       membershipIndex: 0,
-      settings: { retentionBytes: 0, retentionMs: 0 },
+      settings: unlimited,
       recovery: null,
       untilDone: false,
       compaction: null,
@@ -281,31 +278,23 @@ export class ObedientManagers {
       })).filter(({ groupId }) =>
         !this.tombstones.some((one) => one.groupId === groupId && one.replicaId === replicaId)
       ),
-      tombstones: this.tombstones.filter((one) => one.replicaId === replicaId)
-        .map(({ groupId, epoch }) => ({ groupId, epoch })),
-      peers: [...this.registered.values()].map(({ replicaId, id, address }) => {
-        return { replicaId, id, address };
-      }),
+      tombstones: this.tombstones.filter((one) => one.replicaId === replicaId),
+      peers: [...this.registered.values()],
       superseded: this.superseded,
     };
   }
 
-  private serve<Request, Answer>(
-    { name, request, answer }: Method<Request, Answer>,
-    run: (request: Request) => Answer,
-  ): void {
-    this.node.rpc.handle(name, (params) => {
+  private serve<Request, Answer>(method: Method<Request, Answer>, run: (asked: Request) => Answer) {
+    serve(this.node.rpc, method, (request) => {
       if (this.silent) throw new TrilogError("unavailable", "Cannot answer: silent");
-      return answer.encode(run(request.decode(params, name)));
+      return run(request);
     });
   }
 }
 
 /** A group without members, as managers hand it over. */
 function storedGroup(name: string): Uint8Array {
-  const group = { name, strategy: "range", born: 3, generation: 5, topics: [] } as const;
-  const times = { createdAtMs: 0, changedAtMs: 0 };
-  return encodeForEntry({ ...group, members: [], partitions: [], ...times }, null);
+  return encodeForEntry({ ...groupOf(name, []), born: 3, generation: 5 }, null);
 }
 
 interface Running {

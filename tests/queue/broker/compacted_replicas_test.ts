@@ -6,7 +6,6 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { survey } from "../../../lib/queue/broker/succession.ts";
-import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { compactionOf } from "../../../lib/queue/protocol/mod.ts";
 import { Applier, batchOf } from "../partition/support.ts";
 import { NAMES, TestBrokers } from "./cluster.ts";
@@ -44,8 +43,8 @@ Deno.test("a superseded value leaves every disk after the longest lag, though no
 });
 
 Deno.test("a survey tells of a replica whose compacted log begins behind messages that it needs", () => {
-  const machine = new PartitionMachine();
-  new Applier(machine).data(batchOf(3));
+  const applier = new Applier();
+  applier.data(batchOf(3));
   const isPartial = (firstIndex: number, settings: typeof compaction) => {
     const last = { term: 1, index: 1 };
     const replica = {
@@ -54,7 +53,7 @@ Deno.test("a survey tells of a replica whose compacted log begins behind message
       appliedIndex: 1,
       store: { firstIndex: () => firstIndex, lastIndex: () => 1 },
     };
-    const partition = { machine, replica, home: null, compaction: () => settings };
+    const partition = { machine: applier.machine, replica, home: null, compaction: () => settings };
     return survey(partition as unknown as ServedPartition).isPartial;
   };
   assertEquals([isPartial(1, compaction), isPartial(2, compaction)], [false, true]);

@@ -87,13 +87,9 @@ Deno.test("a deleted value goes within the longest lag, though nothing more is w
 
 Deno.test("aborted messages supersede none and go, and an open transaction stays as it is", async () => {
   const world = new CompactionWorld();
-  const one = (producerId: number, key: string, value: string, baseSequence = 0) =>
-    world.produce([{ key, value }], "none", {
-      producerId,
-      producerEpoch: 0,
-      baseSequence,
-      isTransactional: true,
-    });
+  const transactional = { producerEpoch: 0, baseSequence: 0, isTransactional: true };
+  const one = (producerId: number, key: string, value: string) =>
+    world.produce([{ key, value }], { producerId, ...transactional });
   const end = (producerId: number, commit: boolean) =>
     world.command({
       kind: "close",
@@ -227,14 +223,11 @@ Deno.test("whatever happens between, the last message of each key is there", asy
         const compression = random.pick(["none", "gzip", "lz4"] as const);
         const count = random.between(1, 40);
         const transaction = writers.next(count);
-        world.produce(
-          Array.from({ length: count }, () => ({
-            key: random.chance(0.02) ? null : `k${random.below(keys)}`,
-            value: random.chance(0.1) ? null : "x".repeat(random.below(random.pick([10, 3_000]))),
-          })),
-          compression,
-          transaction,
-        );
+        const messages = Array.from({ length: count }, () => ({
+          key: random.chance(0.02) ? null : `k${random.below(keys)}`,
+          value: random.chance(0.1) ? null : "x".repeat(random.below(random.pick([10, 3_000]))),
+        }));
+        world.produce(messages, { compression, ...transaction });
       } else if (dice < 6) world.roll();
       else if (random.chance(0.5)) writers.end();
       else if (dice < 7 && random.chance(0.3)) {

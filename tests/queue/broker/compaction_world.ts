@@ -8,7 +8,6 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
-import type { Compression } from "../../../lib/queue/batch/compression.ts";
 import { Compaction } from "../../../lib/queue/broker/compaction.ts";
 import { Gathering } from "../../../lib/queue/broker/fetching.ts";
 import {
@@ -66,12 +65,7 @@ export class CompactionWorld extends PartitionWorld {
     this.applier.timeMs! += durationMs;
   }
 
-  /** `options`: of the batch, beside its compression. */
-  produce(
-    messages: readonly Message[],
-    compression: Compression = "none",
-    options: FinishOptions = {},
-  ): void {
+  produce(messages: readonly Message[], options: FinishOptions = {}): void {
     const builder = new BatchBuilder();
     for (const { key, value } of messages) {
       builder.add(
@@ -81,7 +75,7 @@ export class CompactionWorld extends PartitionWorld {
         value === null ? [] : [{ key: "h", value: utf8(`of ${value}`) }],
       );
     }
-    this.appendBatch(builder.finish({ compression, ...options }));
+    this.appendBatch(builder.finish(options));
     this.produced.push(...messages);
   }
 

@@ -12,13 +12,12 @@ import {
   encodeCommand as encodePosition,
   type PositionCommand,
 } from "../../../lib/queue/partition/commands.ts";
-import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { Applier, batchOf, keeping } from "../partition/support.ts";
 
 /** Batches of five messages, each in a segment of its own; gives the entries that the log is trimmed to. */
 async function trimsWith(finished: () => Promise<number | null>): Promise<number[]> {
-  const machine = new PartitionMachine();
-  const applier = new Applier(machine);
+  const applier = new Applier();
+  const { machine } = applier;
   for (let count = 0; count < 4; count += 1) applier.data(batchOf(5));
   const trims: number[] = [];
   const replica = {

@@ -10,7 +10,7 @@ import { pack } from "../../../lib/base/msgpack.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { LatestAssignments } from "../../../lib/queue/broker/latest_assignments.ts";
-import { type Beginning, Hosting, type HostingOptions } from "../../../lib/queue/broker/hosting.ts";
+import { type Beginning, Hosting } from "../../../lib/queue/broker/hosting.ts";
 import type { PeerTransport } from "../../../lib/consensus/net/transport.ts";
 import type { Membership } from "../../../lib/consensus/raft/types.ts";
 import { Host } from "../../../lib/consensus/multiraft/host.ts";
@@ -62,6 +62,10 @@ interface Opened {
   readonly hosting: Hosting;
 }
 
+function openImage(image: Image): Opened {
+  return open(new JournalDisk(image));
+}
+
 /** A broker's directory as a start finds it, with every replica opened. */
 function open(disk: JournalDisk, name = "b1", replicaId = "r1"): Opened {
   const identity = openDataDirectory(disk, { name, newReplicaId: () => replicaId });
@@ -69,37 +73,21 @@ function open(disk: JournalDisk, name = "b1", replicaId = "r1"): Opened {
   return { disk, identity, hosting: openWith(disk, identity) };
 }
 
-/** The same for a disk with these files. */
-function openImage(image: Image): Opened {
-  return open(new JournalDisk(image));
-}
-
-function openWith(disk: JournalDisk, identity: HostingOptions["identity"]): Hosting {
+function openWith(disk: JournalDisk, identity: DataDirectory): Hosting {
+  const times = { clock: stillClock, heartbeatMs: 50, electionTimeoutMs: 300 };
+  const common = { ...times, logger: silentLogger };
   const host = new Host({
+    ...common,
     self: identity.replicaId,
-    clock: stillClock,
     random: new Prng(1),
-    logger: silentLogger,
     transport: silentTransport(identity.replicaId),
-    heartbeatMs: 50,
-    electionTimeoutMs: 300,
     onFatal: (error) => {
       throw error;
     },
   });
   const syncs = new DeferredSyncs(disk);
-  const hosting = new Hosting({
-    disk: syncs,
-    syncs,
-    identity,
-    host,
-    clock: stillClock,
-    logger: silentLogger,
-    segmentBytes: 4_096,
-    heartbeatMs: 50,
-    electionTimeoutMs: 300,
-    assignments: new LatestAssignments(),
-  });
+  const files = { disk: syncs, syncs, identity, segmentBytes: 4_096 };
+  const hosting = new Hosting({ ...common, ...files, host, assignments: new LatestAssignments() });
   hosting.openAll();
   return hosting;
 }

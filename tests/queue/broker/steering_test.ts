@@ -3,7 +3,6 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Clock } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
-import { LatestAssignments } from "../../../lib/queue/broker/latest_assignments.ts";
 import { Steering, type SteeringOptions } from "../../../lib/queue/broker/steering.ts";
 
 Deno.test("new replicas are made also where every timer of the process is late", async () => {
@@ -19,12 +18,7 @@ Deno.test("new replicas are made also where every timer of the process is late",
     },
     nextTurn: queueMicrotask,
   };
-  const options: Partial<SteeringOptions> = {
-    clock,
-    logger: silentLogger,
-    assignments: new LatestAssignments(),
-  };
-  const steering = new Steering(options as SteeringOptions);
+  const steering = new Steering({ clock, logger: silentLogger } as SteeringOptions);
   await steering["pause"](10);
   assert(nowMs > 100, "the process was left to its other work");
 });

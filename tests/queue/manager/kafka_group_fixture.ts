@@ -1,6 +1,7 @@
 /** Members of Kafka groups as brokers speak for them, under managers on virtual time. */
 
 import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
+import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import {
   type JoinKafkaGroupAnswer,
@@ -68,7 +69,7 @@ export class KafkaMembers {
         return await this.managers.call(method, request);
       } catch (thrown) {
         if (!(thrown instanceof TrilogError) || !thrown.retryable) throw thrown;
-        await new Promise<void>((resolve) => this.managers.clock.after(50, resolve));
+        await sleep(this.managers.clock, 50);
       }
     }
   }
@@ -136,11 +137,8 @@ export class Member {
 
   async leave(): Promise<KafkaGroupRefusal> {
     const members = [{ id: this.id, instance: this.instance }];
-    const { refusals } = await this.members.ask(leaveKafkaGroupMethod, {
-      group: this.group,
-      members,
-    });
-    return refusals[0];
+    const request = { group: this.group, members };
+    return (await this.members.ask(leaveKafkaGroupMethod, request)).refusals[0];
   }
 
   /** Joins, and where it leads gives each member one partition of `t`. */

@@ -131,11 +131,7 @@ export class Managers {
   }
 
   /** The same, with the passing of the time that the answer takes. */
-  ask<Request, Answer>(
-    method: Method<Request, Answer>,
-    request: Request,
-    name?: string,
-  ): Promise<Answer> {
+  ask<Request, Answer>(method: Method<Request, Answer>, request: Request, name?: string) {
     return this.clock.settle(this.call(method, request, name));
   }
 
@@ -223,12 +219,8 @@ export class Managers {
     this.requireQuorum();
     this.longestCommand = Math.max(this.longestCommand, bytes.length);
     this.index += 1;
-    const context = {
-      index: this.index,
-      term: this.term,
-      timeMs: this.clock.wallMs() + this.stampsAheadMs,
-      level: this.level,
-    };
+    const { index, term, level } = this;
+    const context = { index, term, level, timeMs: this.clock.wallMs() + this.stampsAheadMs };
     let answer = new Uint8Array(0);
     if (name === this.lagging) this.catchUp();
     for (const [other, { machine }] of this.servers) {
