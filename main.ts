@@ -9,11 +9,11 @@ import { type CommandTable, runProgram } from "./lib/tools/cli/program.ts";
 /** Each import is written out, so that the bundler finds it; each runs only when it is needed. */
 const commands: CommandTable = {
   atm: () => import("./cmd/atm.ts"),
-  bench: () => import("./cmd/bench/mod.ts"),
+  bench: () => import("./cmd/bench.ts"),
   broker: () => import("./cmd/broker.ts"),
   chaos: () => import("./cmd/chaos.ts"),
   check: () => import("./cmd/check.ts"),
-  cluster: () => import("./cmd/cluster/mod.ts"),
+  cluster: () => import("./cmd/cluster.ts"),
   completions: () => import("./cmd/completions.ts"),
   consume: () => import("./cmd/consume.ts"),
   explain: () => import("./cmd/explain.ts"),

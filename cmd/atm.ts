@@ -2,8 +2,7 @@
 
 import { language } from "../lib/apps/bank/client.ts";
 import { AppCommand } from "../lib/tools/applications/app_command.ts";
-import { runAtmOrTerminal } from "../lib/tools/applications/atm.ts";
-import { flags } from "../lib/tools/applications/atm_terminal.ts";
+import { flags, runAtmTerminal } from "../lib/tools/applications/atm.ts";
 import { recordLines } from "../lib/tools/applications/deno_record_file.ts";
 import { defineCommand } from "../lib/tools/cli/command.ts";
 
@@ -29,5 +28,11 @@ export const command = defineCommand({
   flags,
   words: "one command, instead of a terminal",
   interruption: "server",
-  run: runAtmOrTerminal,
+  async run(context) {
+    const { connect } = context.flags;
+    if (connect !== undefined) return await runAtmTerminal(context, connect);
+    // A terminal starts in half the time without the modules of a server.
+    const { runAtm } = await import("../lib/tools/applications/atm_node.ts");
+    return await runAtm(context);
+  },
 });

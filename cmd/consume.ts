@@ -1,50 +1,7 @@
 /** `trilog consume`: the messages of a topic as lines on stdout. */
 
 import { defineCommand } from "../lib/tools/cli/command.ts";
-import { followFlag, queueFlags } from "../lib/tools/cli/common_flags.ts";
-import { consumeTopic } from "../lib/tools/messages/consume.ts";
-
-/** Messages that `--last` keeps in memory at most. */
-const MOST_LAST = 100_000;
-
-const flags = {
-  partition: { type: "integer", min: 0, help: "only this partition" },
-  from: {
-    type: "string",
-    default: "earliest",
-    placeholder: "POSITION",
-    help:
-      "earliest, latest, an offset, -N for N before the end, or a time such as 2026-11-21T08:00Z",
-  },
-  last: {
-    type: "integer",
-    min: 1,
-    max: MOST_LAST,
-    help: "the last N messages of all partitions together, by time",
-  },
-  group: { type: "name", help: "take part in this consumer group", completion: "group" },
-  sessionTimeout: {
-    type: "duration",
-    default: "10s",
-    help: "with --group: after this long without a heartbeat other members take over",
-  },
-  instance: {
-    type: "name",
-    help: "with --group and --follow: started again under this name it gets its partitions back",
-  },
-  onBehind: {
-    type: "choice",
-    choices: ["fail", "earliest", "latest"],
-    default: "fail",
-    help: "what to do where retention dropped the next message",
-    former: { name: "onOutOfRange", words: { error: "fail" } },
-  },
-  max: { type: "integer", min: 1, help: "stop after this many messages" },
-  follow: followFlag,
-  withMetadata: { type: "boolean", help: "print partition, offset, time and key as well" },
-  format: { type: "string", placeholder: "TEMPLATE", help: "print by a template; see above" },
-  ...queueFlags,
-} as const;
+import { consumeFlags, consumeTopic } from "../lib/tools/messages/consume.ts";
 
 export const command = defineCommand({
   name: "consume",
@@ -71,6 +28,6 @@ export const command = defineCommand({
   ],
   positionals: { topic: { help: "the topic", completion: "topic" } },
   interruption: "graceful",
-  flags,
+  flags: consumeFlags,
   run: consumeTopic,
 });

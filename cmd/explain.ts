@@ -11,11 +11,7 @@ export const command = managersCommand({
     "the observation that it rests on and its age. The exit status is 0 where all is well or on",
     "its way, 1 where something is suspect or wrong, 3 where the managers have no majority.",
   ].join("\n"),
-  examples: [
-    "trilog explain",
-    "trilog explain logs/0",
-    "trilog explain --if-down b2,b3",
-  ],
+  examples: ["trilog explain", "trilog explain logs/0", "trilog explain --if-down b2,b3"],
   positionals: {
     subject: {
       help: "what to explain (default: cluster)",

@@ -1,10 +1,12 @@
 /** `trilog group`: list, describe, reset and delete consumer groups. */
 
 import {
+  deadFlags,
   deadJobs,
   deleteGroup,
   describeGroup,
   listGroups,
+  resetFlags,
   resetOffsets,
 } from "../lib/tools/admin/groups.ts";
 import { defineCommand } from "../lib/tools/cli/command.ts";
@@ -44,21 +46,7 @@ const reset = defineCommand({
     "trilog group reset billing --topic orders --to 2030-01-31T12:00:00Z",
   ],
   positionals: groupName,
-  flags: {
-    topic: { type: "name", required: true, help: "the topic", completion: "topic" },
-    partition: { type: "integer", help: "only this partition" },
-    to: {
-      type: "string",
-      placeholder: "POSITION",
-      help: "earliest, latest, an offset, -N for N before the end, or a time (RFC 3339)",
-    },
-    by: {
-      type: "integer",
-      min: Number.MIN_SAFE_INTEGER,
-      help: "instead of --to: so many messages on from its position, or back",
-    },
-    ...queueFlags,
-  },
+  flags: resetFlags,
   run: resetOffsets,
 });
 
@@ -85,11 +73,7 @@ const dead = defineCommand({
     "trilog group dead mail --drop",
   ],
   positionals: groupName,
-  flags: {
-    revive: { type: "boolean", help: "they wait again, with all their retries" },
-    drop: { type: "boolean", help: "they count as finished" },
-    ...queueFlags,
-  },
+  flags: deadFlags,
   run: deadJobs,
 });
 

@@ -3,8 +3,7 @@
 import { language } from "../lib/apps/kv/client.ts";
 import { AppCommand } from "../lib/tools/applications/app_command.ts";
 import { recordLines } from "../lib/tools/applications/deno_record_file.ts";
-import { runNodeOrClient } from "../lib/tools/applications/kv.ts";
-import { CLOCK_ERROR_RATIO, flags } from "../lib/tools/applications/kv_flags.ts";
+import { CLOCK_ERROR_RATIO, flags, runClient } from "../lib/tools/applications/kv.ts";
 import { defineCommand } from "../lib/tools/cli/command.ts";
 
 export const command = defineCommand({
@@ -18,9 +17,8 @@ export const command = defineCommand({
     "",
     "get of a missing key prints nothing and exits 1. With --reads lease the leader",
     "answers from its own state and clock, whose rate may differ from the others' by",
-    `${
-      CLOCK_ERROR_RATIO * 100
-    } %. That clock stands still while a machine sleeps or is paused: a leader`,
+    `${CLOCK_ERROR_RATIO * 100} %. ` +
+    "That clock stands still while a machine sleeps or is paused: a leader",
     "that wakes may answer old values until its lease ends. A node never reads standard input.",
     "",
     ...recordLines("kv", "get, set, delete and cas", "new keys"),
@@ -34,5 +32,11 @@ export const command = defineCommand({
   flags,
   words: "one command, instead of a terminal",
   interruption: "server",
-  run: runNodeOrClient,
+  async run(context) {
+    const { connect } = context.flags;
+    if (connect !== undefined) return await runClient(context, connect);
+    // A client starts in half the time without the modules of a server.
+    const { runNode } = await import("../lib/tools/applications/kv_node.ts");
+    return await runNode(context);
+  },
 });

@@ -1,9 +1,7 @@
 /** `trilog manager`: one of the managers of a queue cluster. */
 
 import { defineCommand } from "../lib/tools/cli/command.ts";
-import { nodeFlags } from "../lib/tools/cli/common_flags.ts";
-import { runManager } from "../lib/tools/launch/manager.ts";
-import { httpAddressFlags, managerFlags } from "../lib/tools/launch/server_flags.ts";
+import { managerCommandFlags, runManager } from "../lib/tools/launch/manager.ts";
 
 export const command = defineCommand({
   name: "manager",
@@ -15,18 +13,6 @@ export const command = defineCommand({
     " --peers m1=127.0.0.1:9001,m2=127.0.0.1:9002,m3=127.0.0.1:9003",
   ],
   interruption: "server",
-  flags: {
-    id: { type: "name", required: true, help: "name of this manager, such as m1" },
-    listen: {
-      type: "address",
-      required: true,
-      help: "address for managers, brokers and clients alike; port 0 picks one",
-    },
-    peers: { type: "members", required: true, help: "every manager, this one included" },
-    data: { type: "path", required: true, help: "directory of this manager's own data" },
-    ...httpAddressFlags,
-    ...managerFlags,
-    ...nodeFlags,
-  },
+  flags: managerCommandFlags,
   run: runManager,
 });

@@ -1,20 +1,7 @@
 /** `trilog mirror`: copies topics to a Kafka cluster. */
 
 import { defineCommand } from "../lib/tools/cli/command.ts";
-import { followFlag, queueFlags } from "../lib/tools/cli/common_flags.ts";
-import { exitStatus } from "../lib/tools/cli/program.ts";
-import { mirror } from "../lib/tools/operations/mirror.ts";
-
-/** Where the copies go, and how to be let in there. */
-const targetFlags = {
-  to: { type: "addresses", required: true, help: "some brokers of the target" },
-  toTlsCa: {
-    type: "path",
-    help: "connect to the target by TLS; this authority signed its certificates (or: system)",
-  },
-  toUser: { type: "string", help: "user to log in to the target as, by SCRAM" },
-  toPasswordFile: { type: "path", help: "file with that user's password" },
-} as const;
+import { mirror, mirrorFlags } from "../lib/tools/operations/mirror.ts";
 
 export const command = defineCommand({
   name: "mirror",
@@ -35,19 +22,6 @@ export const command = defineCommand({
   ],
   positionals: { topic: { help: "the topics", rest: true, completion: "topic" } },
   interruption: "graceful",
-  flags: {
-    ...targetFlags,
-    group: { type: "name", help: "the consumer group that keeps the position" },
-    follow: followFlag,
-    timeout: {
-      type: "duration",
-      default: "30s",
-      help: "a message that the target does not take for this long ends the command",
-    },
-    ...queueFlags,
-  },
-  async run({ flags, args: { topic: topics }, json, terminal, signal }) {
-    await mirror({ ...flags, topics }, { json, terminal, signal });
-    return exitStatus.done;
-  },
+  flags: mirrorFlags,
+  run: mirror,
 });

@@ -1,8 +1,9 @@
 /** `trilog topic`: create, list, describe, alter and delete topics. */
 
-import { limits } from "../lib/base/limits.ts";
 import {
+  alterFlags,
   alterTopic,
+  createFlags,
   createTopic,
   deleteTopic,
   describeTopic,
@@ -12,12 +13,6 @@ import { defineCommand } from "../lib/tools/cli/command.ts";
 import { managersCommand } from "../lib/tools/operations/managers_client.ts";
 
 const topicName = { name: { help: "the topic", completion: "topic" } } as const;
-
-const autoCreate = {
-  type: "choice",
-  choices: ["on", "off"],
-  help: "whether Kafka clients make it again by using it, once it was deleted",
-} as const;
 
 const create = managersCommand({
   name: "create",
@@ -32,24 +27,7 @@ const create = managersCommand({
     "trilog topic create prices --compact",
   ],
   positionals: { name: { help: "the new topic" } },
-  flags: {
-    partitions: {
-      type: "integer",
-      min: 1,
-      max: limits.topicPartitions,
-      default: "1",
-      help: "how many partitions it has",
-    },
-    retentionBytes: { type: "size", default: "0", help: "how much is kept of each; 0: all" },
-    retentionTime: {
-      type: "duration",
-      default: "0",
-      help: "how long it is kept, an eighth and 10s longer at most; 0: no limit",
-    },
-    compact: { type: "boolean", help: "keep the last message of each key" },
-    autoCreate: { ...autoCreate, default: "on" },
-    untilDone: { type: "boolean", help: "messages go when every group has finished them" },
-  },
+  flags: createFlags,
   run: createTopic,
 });
 
@@ -77,25 +55,7 @@ const alter = managersCommand({
     "trilog topic alter logs --retention-time 2d --retention-bytes 0",
   ],
   positionals: topicName,
-  flags: {
-    partitions: {
-      type: "integer",
-      min: 1,
-      max: limits.topicPartitions,
-      help: "new number of partitions; never fewer than there are",
-    },
-    retentionBytes: { type: "size", help: "how much is kept of each partition; 0: all" },
-    retentionTime: {
-      type: "duration",
-      help: "how long it is kept, an eighth and 10s longer at most; 0: no limit",
-    },
-    autoCreate,
-    untilDone: {
-      type: "choice",
-      choices: ["on", "off"],
-      help: "whether messages go when every group has finished them",
-    },
-  },
+  flags: alterFlags,
   run: alterTopic,
 });
 

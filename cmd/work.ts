@@ -1,37 +1,7 @@
 /** `trilog work`: runs a command for each message of a topic, shared with other workers. */
 
 import { defineCommand } from "../lib/tools/cli/command.ts";
-import { queueFlags } from "../lib/tools/cli/common_flags.ts";
-import { workOnTopic } from "../lib/tools/messages/work.ts";
-
-const flags = {
-  group: { type: "name", required: true, help: "workers of a group share its jobs" },
-  parallel: { type: "integer", min: 1, max: 1_024, default: "1", help: "commands at a time" },
-  batch: {
-    type: "integer",
-    min: 1,
-    max: 10_000,
-    default: "1",
-    help: "hand up to N jobs to a command, a line each; they share its exit status",
-  },
-  retries: { type: "integer", min: 0, help: "tries after the first; a new group has 12" },
-  backoff: {
-    type: "string",
-    placeholder: "TIME..TIME",
-    help: "pause before the first retry, and the longest; a new group has 1s..10m",
-  },
-  deadLetters: {
-    type: "name",
-    help: "existing topic that gets copies of jobs that are given up",
-    completion: "topic",
-  },
-  rejectStatus: { type: "integer", min: 1, max: 255, help: "exit status that gives a job up" },
-  ordered: { type: "boolean", help: "jobs of a key one after the other, in order" },
-  lease: { type: "duration", help: "silence after which others get a worker's jobs; 30s" },
-  max: { type: "integer", min: 1, help: "stop after this many jobs" },
-  idle: { type: "duration", help: "stop when there was no job for so long" },
-  ...queueFlags,
-} as const;
+import { workFlags, workOnTopic } from "../lib/tools/messages/work.ts";
 
 export const command = defineCommand({
   name: "work",
@@ -52,6 +22,6 @@ export const command = defineCommand({
   positionals: { topic: { help: "the topic", completion: "topic" } },
   words: "the command to run, with its arguments",
   interruption: "graceful",
-  flags,
+  flags: workFlags,
   run: workOnTopic,
 });

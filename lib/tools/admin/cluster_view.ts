@@ -1,8 +1,6 @@
 /** The status of a cluster as text to read at a glance, and as JSON for scripts. */
 
-import { TrilogError } from "../../base/errors.ts";
 import {
-  type BrokerState,
   brokerState,
   type ClusterState,
   clusterState,
@@ -16,7 +14,7 @@ import {
 import { right, tableLines } from "../cli/table.ts";
 import type { Terminal } from "../cli/terminal.ts";
 import { counted, groupedNumber, roundedDuration, roundedSize } from "../cli/units.ts";
-import type { BrokerStatus, ClusterStatus, ManagerStatus } from "../../queue/protocol/mod.ts";
+import type { BrokerStatus, ClusterStatus } from "../../queue/protocol/mod.ts";
 
 /**
  * Lines for a terminal of that width. `stale`: from a manager that cannot ask the others. `outage`: what
@@ -65,8 +63,10 @@ export function statusLines(
   ];
 }
 
+export type PartitionRow = ReturnType<typeof partitionRows>[number];
+
 /** The homes of groups are shown while one of them needs a look. */
-function shownRows(status: ClusterStatus, stale: boolean): ReturnType<typeof partitionRows> {
+function shownRows(status: ClusterStatus, stale: boolean): PartitionRow[] {
   const rows = partitionRows(status, null, stale);
   const isQuiet = stale || rows.every((row) => isOfUsers(row) || row.state === "ok");
   return isQuiet ? rows.filter(isOfUsers) : rows;
@@ -102,41 +102,35 @@ const HEADLINES: Readonly<Record<ClusterState, string>> = {
 };
 
 function summary(status: ClusterStatus, stale: boolean): string {
-  const parts = stale ? lastKnown(status) : [
-    ...managersPart(status.managers),
-    brokersPart(status),
-    partitionsPart(shownRows(status, false).map(({ state }) => state)),
-    ...copiesPart(status),
-  ];
-  return parts.join("; ");
-}
-
-function lastKnown({ managers, brokers, partitions }: ClusterStatus): string[] {
+  const { managers, brokers, partitions } = status;
+  if (stale) {
+    const ofUsers = counted(partitions.filter(isOfUsers).length, "partition");
+    return `NO QUORUM of the ${managers.length} managers answers; ` +
+      `the state of ${counted(brokers.length, "broker")} and ${ofUsers} is unknown, ` +
+      "this is the last state that one manager has";
+  }
+  const few = fewCopies(partitions);
   return [
-    `NO QUORUM of the ${managers.length} managers answers`,
-    `the state of ${counted(brokers.length, "broker")} and ` +
-    `${
-      counted(partitions.filter(isOfUsers).length, "partition")
-    } is unknown, this is the last state that one manager has`,
-  ];
+    ...someOf(managers.filter(isSilent), `${managers.length} managers SILENT`),
+    brokersPart(status),
+    partitionsPart(shownRows(status, false)),
+    ...few === null
+      ? []
+      : [`${few.count === partitions.length ? "all" : few.count} have ${few.text}`],
+  ].join("; ");
 }
 
-function managersPart(managers: readonly ManagerStatus[]): string[] {
-  const silent = managers.filter(isSilent).map(({ id }) => id);
-  if (silent.length === 0) return [];
-  return [`${silent.length} of ${managers.length} managers SILENT (${silent.join(", ")})`];
+/** `1 of 3 brokers DEAD (b2)`; nothing where there are none. */
+function someOf(servers: readonly { readonly id: string }[], all: string): string[] {
+  if (servers.length === 0) return [];
+  return [`${servers.length} of ${all} (${servers.map(({ id }) => id).join(", ")})`];
 }
 
 function brokersPart(status: ClusterStatus): string {
   const { brokers } = status;
-  const inState = (state: BrokerState) =>
-    brokers.filter((broker) => brokerState(broker, status, false) === state).map(({ id }) => id);
   const parts = (["dead", "late", "slow"] as const).flatMap((state) => {
-    const ids = inState(state);
-    if (ids.length === 0) return [];
-    return [
-      `${ids.length} of ${brokers.length} brokers ${state.toUpperCase()} (${ids.join(", ")})`,
-    ];
+    const found = brokers.filter((broker) => brokerState(broker, status, false) === state);
+    return someOf(found, `${brokers.length} brokers ${state.toUpperCase()}`);
   });
   if (parts.length === 0) parts.push(`${counted(brokers.length, "broker")} alive`);
   const needed = neededBrokers(status);
@@ -144,53 +138,37 @@ function brokersPart(status: ClusterStatus): string {
   return parts.join(", ");
 }
 
-function partitionsPart(states: readonly PartitionState[]): string {
-  const counts = new Map<PartitionState, number>();
-  for (const state of states) counts.set(state, (counts.get(state) ?? 0) + 1);
-  const troubled = [...counts].filter(([state]) => state !== "ok");
-  const all = counted(states.length, "partition");
-  if (troubled.length === 0) return `${all} ok`;
-  return `${all}: ${troubled.map(([state, count]) => `${count} ${state}`).join(", ")}`;
+function troubledByState(rows: readonly PartitionRow[]): [PartitionState, PartitionRow[]][] {
+  return [...Map.groupBy(rows.filter(({ state }) => state !== "ok"), ({ state }) => state)];
 }
 
-function copiesPart({ partitions }: ClusterStatus): string[] {
-  const few = fewCopies(partitions);
-  if (few === null) return [];
-  return [`${few.count === partitions.length ? "all" : few.count} have ${few.text}`];
+function partitionsPart(rows: readonly PartitionRow[]): string {
+  const troubled = troubledByState(rows).map(([state, own]) => `${own.length} ${state}`);
+  const all = counted(rows.length, "partition");
+  return troubled.length === 0 ? `${all} ok` : `${all}: ${troubled.join(", ")}`;
 }
 
 function topicLines(status: ClusterStatus, stale: boolean, width: number): string[] {
   const rows = shownRows(status, stale);
-  const topics = [...new Set(rows.map(({ topic }) => topic))];
-  if (topics.length === 0) return ["", "no topics yet"];
-  const table = topics.map((topic) => {
-    const own = rows.filter((row) => row.topic === topic);
+  if (rows.length === 0) return ["", "no topics yet"];
+  const table = [...Map.groupBy(rows, ({ topic }) => topic)].map(([topic, own]) => {
     const messages = own.reduce((sum, row) => sum + row.messages, 0);
     const sizeBytes = own.reduce((sum, row) => sum + row.sizeBytes, 0);
     const size = stale ? "-" : roundedSize(sizeBytes);
-    return [topic, own.length, groupedNumber(messages), size, topicState(own, stale)];
+    return [topic, own.length, groupedNumber(messages), size, stale ? "unknown" : topicState(own)];
   });
   const columns = ["TOPIC", right("PARTITIONS"), right("MESSAGES"), right("SIZE"), "STATE"];
   return ["", ...tableLines(columns, table, width)];
 }
 
 /** `ok`, or the partitions in each other state: `degraded: 0-2, 7; moving: 5`. */
-function topicState(
-  rows: readonly Pick<
-    ReturnType<typeof partitionRows>[number],
-    "partition" | "state" | "quarantined" | "repairing"
-  >[],
-  stale: boolean,
-): string {
-  if (stale) return "unknown";
-  const states = [...new Set(rows.map(({ state }) => state))].filter((state) => state !== "ok");
+function topicState(rows: readonly PartitionRow[]): string {
   const on = (field: "quarantined" | "repairing") =>
     rows.flatMap((row) => row[field].map((broker) => `${row.partition} on ${broker}`));
   const [quarantined, repairing] = [on("quarantined"), on("repairing")];
-  const texts = states.map((state) => {
-    const numbers = rows.filter((row) => row.state === state).map(({ partition }) => partition);
-    if (numbers.length === rows.length && numbers.length > 1) return `${state}: all`;
-    return `${state}: ${ranges(numbers)}`;
+  const texts = troubledByState(rows).map(([state, own]) => {
+    const isAll = own.length === rows.length && own.length > 1;
+    return `${state}: ${isAll ? "all" : ranges(own.map(({ partition }) => partition))}`;
   });
   if (quarantined.length > 0) texts.push(`quarantined: ${firstOf(quarantined)}`);
   if (repairing.length > 0) texts.push(`repairing rot: ${firstOf(repairing)}`);
@@ -219,18 +197,8 @@ function firstOf(texts: readonly string[]): string {
   return texts.slice(0, MOST_RANGES).join(", ") + (left > 0 ? ` and ${left} more` : "");
 }
 
-function ago(durationMs: number | null): string {
+export function ago(durationMs: number | null): string {
   return durationMs === null ? "-" : `${roundedDuration(durationMs)} ago`;
-}
-
-/** `TOPIC/PARTITION` as typed; throws `usage`. */
-export function parsePartition(text: string): { topic: string; partition: number } {
-  const match = /^([^/]+)\/(\d{1,9})$/.exec(text);
-  if (match !== null) return { topic: match[1], partition: Number(match[2]) };
-  throw new TrilogError(
-    "usage",
-    `Cannot use ${JSON.stringify(text)}: expected TOPIC/PARTITION, such as logs/0`,
-  );
 }
 
 /** Terminals that are narrower, or whose width is unknown, get whole lines. */

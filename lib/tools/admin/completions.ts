@@ -1,5 +1,6 @@
 /** The completion script of a shell, and the names of a cluster that it asks for. */
 
+import { utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { clusterStatusMethod, listGroupsMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation } from "../cli/command.ts";
@@ -12,13 +13,9 @@ import { type Ask, withManagers } from "../operations/managers_client.ts";
 /** A shell waits for the names: better none than late ones. */
 const NAMES_MS = 1_000;
 
-interface PrintCompletionsFlags extends QueueFlags {
-  readonly names: NameKind | undefined;
-}
-
 export async function printCompletions(
   { flags, args, commands, terminal }: Invocation<
-    PrintCompletionsFlags,
+    QueueFlags & { readonly names: NameKind | undefined },
     { readonly shell: Shell | undefined }
   >,
 ): Promise<number> {
@@ -26,13 +23,9 @@ export async function printCompletions(
   if ((names === undefined) === (args.shell === undefined)) {
     throw new TrilogError("usage", "Cannot run completions: name a shell, or --names KIND");
   }
-  if (args.shell !== undefined) {
-    const script = completionScript(args.shell, await commands());
-    await terminal.write(new TextEncoder().encode(script));
-    return 0;
-  }
-  const found = await withManagers(flags, (ask) => namesOf(names!, ask));
-  await printLines(terminal, found);
+  if (args.shell === undefined) {
+    await printLines(terminal, await withManagers(flags, (ask) => namesOf(names!, ask)));
+  } else await terminal.write(utf8(completionScript(args.shell, await commands())));
   return 0;
 }
 

@@ -21,13 +21,9 @@ import { shownWidth } from "./cluster_view.ts";
 const PROGRESS_MS = 1_000;
 const GROUPS_MS = 700;
 
-interface ExplainFlags {
-  readonly ifDown: readonly string[] | undefined;
-}
-
 export async function explain(
   { flags, args, ...output }: Invocation<
-    ExplainFlags,
+    { readonly ifDown: readonly string[] | undefined },
     { readonly subject: string | undefined }
   >,
   ask: Ask,
@@ -45,15 +41,8 @@ export async function explain(
   const counted = lagsByTopic([...contacts.values()].flatMap(({ lags = [] }) => lags));
   const lags = withTrends(ofLivingGroups(counted, groups), past, systemClock.wallMs());
   const { directories, pages } = past;
-  const evidence = evidenceOf(status, {
-    stale,
-    contacts,
-    progress,
-    stuck,
-    lags,
-    directories,
-    pages,
-  });
+  const gathered = { stale, contacts, progress, stuck, lags, directories, pages };
+  const evidence = evidenceOf(status, gathered);
   const found = flags.ifDown === undefined || stale
     ? explainSubject(args.subject ?? "cluster", evidence)
     : explainLoss(flags.ifDown, evidence);

@@ -27,14 +27,16 @@ import {
   noSuchWork,
 } from "../../queue/protocol/mod.ts";
 import type { Invocation, Words } from "../cli/command.ts";
-import type { QueueFlags } from "../cli/common_flags.ts";
+import { type QueueFlags, queueFlags } from "../cli/common_flags.ts";
+import type { FlagValues } from "../cli/flags.ts";
 import { right, tableLines } from "../cli/table.ts";
 import { printLines, printResult, printResults } from "../cli/terminal.ts";
 import { counted, groupedNumber, roundedDuration } from "../cli/units.ts";
-import { parsePosition } from "../operations/log_position.ts";
-import { lossText } from "../operations/lost_messages.ts";
+import { requirePosition } from "../operations/log_position.ts";
+import { lossText } from "../operations/reading_progress.ts";
 import { newRequestId } from "../operations/managers_client.ts";
 import { withClient } from "../operations/queue_client.ts";
+import { ago } from "./cluster_view.ts";
 import { deadLines, workLines } from "./work_view.ts";
 
 export function listGroups({ flags, ...output }: Invocation<QueueFlags>): Promise<number> {
@@ -50,13 +52,9 @@ export function listGroups({ flags, ...output }: Invocation<QueueFlags>): Promis
     const groups = [...(await consuming).groups, ...working];
     const objects = groups.map(({ name, ...group }) => ({ group: shownGroupName(name), ...group }));
     const columns = ["GROUP", "STATE", right("MEMBERS"), right("PARTITIONS"), "TOPICS"];
-    const rows = groups.map(({ name, state, members, partitions, topics }) => [
-      shownGroupName(name),
-      state,
-      members,
-      partitions,
-      topics.join(" ") || "-",
-    ]);
+    const rows = objects.map((
+      { group, state, members, partitions, topics },
+    ) => [group, state, members, partitions, topics.join(" ") || "-"]);
     await printResults(output, objects, tableLines(columns, rows));
     return 0;
   });
@@ -83,12 +81,23 @@ export function describeGroup(
   });
 }
 
-interface ResetOffsetsFlags extends QueueFlags {
-  readonly topic: string;
-  readonly partition: number | undefined;
-  readonly to: string | undefined;
-  readonly by: number | undefined;
-}
+export const resetFlags = {
+  topic: { type: "name", required: true, help: "the topic", completion: "topic" },
+  partition: { type: "integer", help: "only this partition" },
+  to: {
+    type: "string",
+    placeholder: "POSITION",
+    help: "earliest, latest, an offset, -N for N before the end, or a time (RFC 3339)",
+  },
+  by: {
+    type: "integer",
+    min: Number.MIN_SAFE_INTEGER,
+    help: "instead of --to: so many messages on from its position, or back",
+  },
+  ...queueFlags,
+} as const;
+
+type ResetOffsetsFlags = FlagValues<typeof resetFlags>;
 
 export function resetOffsets(
   { flags, args: { group }, ...output }: Invocation<ResetOffsetsFlags, Words<"group">>,
@@ -121,13 +130,14 @@ export function deleteGroup(
   });
 }
 
-interface DeadJobsFlags extends QueueFlags {
-  readonly revive: boolean;
-  readonly drop: boolean;
-}
+export const deadFlags = {
+  revive: { type: "boolean", help: "they wait again, with all their retries" },
+  drop: { type: "boolean", help: "they count as finished" },
+  ...queueFlags,
+} as const;
 
 export function deadJobs(
-  { flags, args: { group }, ...output }: Invocation<DeadJobsFlags, Words<"group">>,
+  { flags, args: { group }, ...output }: Invocation<FlagValues<typeof deadFlags>, Words<"group">>,
 ): Promise<number> {
   if (flags.revive && flags.drop) {
     throw new TrilogError("usage", "Cannot resolve dead jobs: give either --revive or --drop");
@@ -152,19 +162,11 @@ function storedName(group: string): string {
   return storedGroupName(group) ?? group;
 }
 
-function targetOf(
-  { to, by }: Record<"to", string | undefined> & Record<"by", number | undefined>,
-): ResetTarget {
+function targetOf({ to, by }: ResetOffsetsFlags): ResetTarget {
   if ((to === undefined) === (by === undefined)) {
     throw new TrilogError("usage", "Cannot reset: give either --to or --by");
   }
-  if (by !== undefined) return { kind: "moved", by };
-  const position = parsePosition(to!);
-  if (position !== null) return position;
-  throw new TrilogError(
-    "usage",
-    `Cannot reset to ${JSON.stringify(to)}: expected earliest, latest, an offset, -N or a time`,
-  );
+  return by === undefined ? requirePosition("reset to", to!) : { kind: "moved", by };
 }
 
 const STRATEGIES: Readonly<Record<GroupDescription["group"]["strategy"], string>> = {
@@ -178,12 +180,9 @@ function describeLines(
   positions: readonly GroupPosition[],
 ): string[] {
   const lag = positions.reduce((sum, position) => sum + position.lag, 0);
-  const lines = [
-    `group ${shownGroupName(group.name)} is ${group.state}: ${
-      counted(members.length, "member")
-    }, ` +
-    `${counted(lag, "message")} behind, ${STRATEGIES[group.strategy]}`,
-  ];
+  const counts = `${counted(members.length, "member")}, ${counted(lag, "message")} behind`;
+  const name = shownGroupName(group.name);
+  const lines = [`group ${name} is ${group.state}: ${counts}, ${STRATEGIES[group.strategy]}`];
   if (members.length > 0) lines.push("", ...memberLines(members, positions));
   if (positions.length > 0) lines.push("", ...positionLines(positions));
   const notes = positions.flatMap((position) => missedLines(group.name, position));
@@ -192,10 +191,8 @@ function describeLines(
 }
 
 /** What the lag does not show. */
-function missedLines(
-  group: string,
-  { topic, partition, beyondEnd, lost }: GroupPosition,
-): string[] {
+function missedLines(group: string, position: GroupPosition): string[] {
+  const { topic, partition, beyondEnd, lost } = position;
   const place = `${topic}/${partition}`;
   const lines: string[] = [];
   if (beyondEnd > 0) {
@@ -220,7 +217,7 @@ function memberLines(
       instance ?? "-",
       positions.filter(({ owner }) => owner === id).length,
       roundedDuration(sessionTimeoutMs),
-      lastHeardMs === null ? "-" : `${roundedDuration(lastHeardMs)} ago`,
+      ago(lastHeardMs),
     ]),
   );
 }

@@ -5,8 +5,7 @@ import { levelMethod } from "../../queue/manager/cluster_level.ts";
 import type { Invocation } from "../cli/command.ts";
 import { printResult } from "../cli/terminal.ts";
 import { roundedDuration } from "../cli/units.ts";
-import { ofFirstReleases } from "../operations/level.ts";
-import type { Ask } from "../operations/managers_client.ts";
+import { type Ask, ofFirstReleases } from "../operations/managers_client.ts";
 
 const DEADLINE_MS = 4_000;
 

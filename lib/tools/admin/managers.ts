@@ -10,7 +10,7 @@ import { changeManagersMethod, LEARN_MS } from "../../queue/manager/change_manag
 import { metadataMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation, Telling, Words } from "../cli/command.ts";
 import { type Member, readMembers } from "../cli/flags.ts";
-import { waitUntilDone } from "../cli/progress_line.ts";
+import { waitUntilDone } from "../cli/progress.ts";
 import { printResult } from "../cli/terminal.ts";
 import { type Ask, newRequestId } from "../operations/managers_client.ts";
 
@@ -31,7 +31,10 @@ export const admitManager = changing<Words<"manager">>(async (changes, args) => 
 
 export const exchangeManager = changing<Words<"old" | "manager">>(async (changes, args) => {
   const added = parseNew(args.manager);
-  if (args.old === added.name) throw refused(args.old, "the new one needs a name of its own");
+  if (args.old === added.name) {
+    const message = `Cannot replace manager ${args.old}: the new one needs a name of its own`;
+    throw new TrilogError("invalid_membership", message);
+  }
   if (!await changes.add(added, args.old)) return;
   if (!await changes.isGone(args.old)) await sleep(systemClock, LEARN_MS);
   if (await changes.remove(args.old)) await changes.report(`${added.name} votes`);
@@ -40,8 +43,7 @@ export const exchangeManager = changing<Words<"old" | "manager">>(async (changes
 export const dismissManager = changing<Words<"manager">>(async (changes, args) => {
   const names = (await changes.present()).map(({ id }) => id);
   if (!names.includes(args.manager)) {
-    const state = `the managers are ${names.join(", ")}`;
-    const message = `Cannot remove manager ${args.manager}: ${state}`;
+    const message = `Cannot remove manager ${args.manager}: the managers are ${names.join(", ")}`;
     throw new TrilogError("invalid_membership", message);
   }
   if (await changes.remove(args.manager)) await changes.report(`${args.manager} is removed`);
@@ -62,7 +64,7 @@ export class ManagerChanges {
   add({ name, address }: Member, replaces: string | null): Promise<boolean> {
     const action = replaces === null ? "add" : "replace";
     const addition = { requestId: newRequestId(), action, name, address, replaces } as const;
-    return waitUntilDone(this.telling.terminal, this.telling.signal, async () => {
+    return waitUntilDone(this.telling, async () => {
       const state = await this.change(addition);
       return { text: stateText(name, address, state), done: state === "voter" };
     });
@@ -80,7 +82,7 @@ export class ManagerChanges {
   remove(name: string): Promise<boolean> {
     const requestId = newRequestId();
     const removal = { requestId, action: "remove", name, address: null, replaces: null } as const;
-    return waitUntilDone(this.telling.terminal, this.telling.signal, async () => {
+    return waitUntilDone(this.telling, async () => {
       const done = await this.isGone(name) || await this.removeOld(removal);
       return { text: `${name} is being removed`, done };
     });
@@ -130,10 +132,6 @@ function stateText(name: string, address: string, state: MemberState | null): st
   if (state === null) return `${name} waits for a leader to take it in`;
   if (state !== "invited") return `${name} is a ${state}`;
   return `${name} is invited: start it at ${address} with --peers naming the others and itself`;
-}
-
-function refused(old: string, state: string): TrilogError {
-  return new TrilogError("invalid_membership", `Cannot replace manager ${old}: ${state}`);
 }
 
 function parseNew(text: string): Member {

@@ -6,54 +6,44 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { printable } from "../../base/visible.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
-import {
-  type ClusterStatus,
-  clusterStatusMethod,
-  hasItsVoters,
-  movePartitionMethod,
-} from "../../queue/protocol/mod.ts";
+import { hasItsVoters, movePartitionMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation, Telling, Words } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
-import { waitUntilDone } from "../cli/progress_line.ts";
+import { waitUntilDone } from "../cli/progress.ts";
 import { printResult, type Terminal } from "../cli/terminal.ts";
 import { roundedDuration } from "../cli/units.ts";
 import { wrapped } from "../cli/width.ts";
-import { CLUSTER_STATES, clusterState, partitionRows } from "../explain/cluster_state.ts";
+import { CLUSTER_STATES, partitionRows } from "../explain/cluster_state.ts";
 import { evidenceOf } from "../explain/evidence.ts";
 import { outageOf } from "../explain/outage.ts";
 import { readContacts, readStatus } from "../explain/reading.ts";
-import { type Ask, newRequestId, serverAsker } from "../operations/managers_client.ts";
-import { parsePartition, shownWidth, statusLines, statusObject } from "./cluster_view.ts";
+import { parsePartition } from "../operations/log_position.ts";
+import {
+  type Ask,
+  newRequestId,
+  presentStatus,
+  serverAsker,
+} from "../operations/managers_client.ts";
+import { shownWidth, statusLines, statusObject } from "./cluster_view.ts";
 
 /** `--watch` shows a look that takes longer than this as silence. */
 const PATIENCE_MS = 1_000;
 const CLEAR_SCREEN = "\x1b[H\x1b[2J";
 
-interface StatusFlags {
-  readonly watch: boolean;
-  readonly every: number;
-}
-
 export async function showStatus(
-  { flags, json, terminal, signal }: Invocation<StatusFlags>,
+  { flags, ...output }: Invocation<{ readonly watch: boolean; readonly every: number }>,
   ask: Ask,
   caller: Caller,
 ): Promise<number> {
-  if (flags.watch) return await watchStatus(ask, caller, { json, terminal, signal }, flags.every);
-  const [answer, stale, outage] = await readEffect(ask, caller);
-  const text = json
-    ? JSON.stringify(statusObject(answer, stale, outage))
-    : statusLines(answer, stale, shownWidth(terminal), outage).join("\n");
-  await terminal.print(text);
-  return CLUSTER_STATES[outage === null ? clusterState(answer, stale) : "trouble"];
-}
-
-interface MovePartitionFlags {
-  readonly to: readonly string[];
+  const look = () => lookAt(ask, caller, shownWidth(output.terminal));
+  if (flags.watch) return await watchStatus(look, output, flags.every);
+  const { object, lines } = await look();
+  await printResult(output, object, lines);
+  return CLUSTER_STATES[object.state];
 }
 
 export async function movePartition(
-  { flags, args, signal, ...output }: Invocation<MovePartitionFlags, Words<"partition">>,
+  { flags, args, ...output }: Invocation<{ readonly to: readonly string[] }, Words<"partition">>,
   ask: Ask,
 ): Promise<void> {
   const { topic, partition } = parsePartition(args.partition);
@@ -62,49 +52,42 @@ export async function movePartition(
   const look = async () => {
     const { row, brokers } = await readPartition(ask, topic, partition);
     const { state, voters } = row;
-    const dead = flags.to.filter((id) =>
-      brokers.find((broker) => broker.id === id)?.alive === false
-    );
+    const dead = flags.to.filter((id) => brokers.some((one) => one.id === id && !one.alive));
     const waits = dead.length === 0 ? "" : `; it waits for ${dead.join(", ")}: dead`;
     const text = `${args.partition} is ${state}: on ${voters.join(", ") || "no broker"}${waits}`;
-    const done = hasItsVoters({ replicas: flags.to, voters });
-    return { text, done };
+    return { text, done: hasItsVoters({ replicas: flags.to, voters }) };
   };
-  if (!await waitUntilDone(output.terminal, signal, look)) return;
+  if (!await waitUntilDone(output, look)) return;
   const { row } = await readPartition(ask, topic, partition);
   await printResult(output, row, `${args.partition} is on ${flags.to.join(", ")}`);
 }
 
 async function readPartition(ask: Ask, topic: string, partition: number) {
-  const answer = await ask(clusterStatusMethod, { consistency: "linearizable" });
+  const answer = await presentStatus(ask);
   const row = partitionRows(answer, topic).find((row) => row.partition === partition);
   if (row !== undefined) return { row, brokers: answer.brokers };
   throw new TrilogError("no_such_topic", `Cannot watch ${topic}/${partition}: it was deleted`);
 }
 
-/** The status, and in words which partitions take no writes; null: all do, or it is not known. */
-async function readEffect(
-  ask: Ask,
-  caller: Caller,
-): Promise<[status: ClusterStatus, stale: boolean, outage: string | null]> {
+/** The status for people and as an object; it says first which partitions take no writes. */
+async function lookAt(ask: Ask, caller: Caller, width: number) {
   const [status, stale] = await readStatus(ask);
-  if (stale) return [status, stale, null];
-  const contacts = await readContacts(status, serverAsker(caller));
-  const outage = outageOf(evidenceOf(status, { contacts }));
-  return [status, stale, outage?.text ?? null];
+  const contacts = stale ? null : await readContacts(status, serverAsker(caller));
+  const outage = contacts && (outageOf(evidenceOf(status, { contacts }))?.text ?? null);
+  const lines = statusLines(status, stale, width, outage);
+  return { lines, object: statusObject(status, stale, outage), answered: true };
 }
 
-/** What a look at the cluster brought, for people and as an object. */
-interface Seen {
-  readonly lines: readonly string[];
-  readonly object: unknown;
-  readonly answered: boolean;
+/** The same where no manager has answered. */
+function failedLook(thrown: unknown) {
+  const { code, message } = toTrilogError(thrown);
+  const object = { state: "no_quorum", code, message };
+  return { lines: [printable(message)], object, answered: false };
 }
 
 /** Shows the status again and again until the signal, also while no manager answers. */
 async function watchStatus(
-  ask: Ask,
-  caller: Caller,
+  newLook: () => ReturnType<typeof lookAt>,
   { json, terminal, signal }: Telling,
   everyMs: number,
 ): Promise<number> {
@@ -118,7 +101,7 @@ async function watchStatus(
     await terminal.flush();
   };
   while (!signal.aborted) {
-    const look = lookAt(ask, caller, shownWidth(terminal));
+    const look = newLook().catch(failedLook);
     let seen = await within(PATIENCE_MS, look, signal);
     while (seen === null && !signal.aborted) {
       const lines = known.length === 0
@@ -143,22 +126,6 @@ async function watchStatus(
 async function within<T>(limitMs: number, work: Promise<T>, signal: AbortSignal) {
   const limit = sleep(systemClock, limitMs).then(() => null);
   return await unlessAborted(Promise.race([work, limit]), signal);
-}
-
-/** Never rejects. */
-async function lookAt(ask: Ask, caller: Caller, width: number): Promise<Seen> {
-  try {
-    const [answer, stale, outage] = await readEffect(ask, caller);
-    const lines = statusLines(answer, stale, width, outage);
-    return { lines, object: statusObject(answer, stale, outage), answered: true };
-  } catch (thrown) {
-    const { code, message } = toTrilogError(thrown);
-    return {
-      lines: [printable(message)],
-      object: { state: "no_quorum", code, message },
-      answered: false,
-    };
-  }
 }
 
 /** Lines that fit the screen, with what clears it; all of them where there is none. */

@@ -1,16 +1,14 @@
 /** What `trilog topic` asks of the managers, and how it shows topics. */
 
 import { TrilogError } from "../../base/errors.ts";
+import { limits } from "../../base/limits.ts";
 import {
   alterTopicMethod,
   type AnswerOf,
   AUTO_CREATE,
-  clusterStatusMethod,
   compactedMethod,
   compactionOf,
   configureTopicMethod,
-  createConfiguredTopicMethod,
-  createTopicMethod,
   deleteTopicMethod,
   isUntilDone,
   metadataMethod,
@@ -21,43 +19,63 @@ import {
 } from "../../queue/protocol/mod.ts";
 import type { Invocation, Words } from "../cli/command.ts";
 import type { QueueFlags } from "../cli/common_flags.ts";
+import type { FlagValues } from "../cli/flags.ts";
 import { right, tableLines } from "../cli/table.ts";
 import { printResult, printResults } from "../cli/terminal.ts";
 import { counted, formatDuration, formatSize, groupedNumber, roundedSize } from "../cli/units.ts";
 import { partitionRows } from "../explain/cluster_state.ts";
-import { type Ask, newRequestId, optionsByTopic } from "../operations/managers_client.ts";
+import {
+  type Ask,
+  makeTopic,
+  newRequestId,
+  optionsByTopic,
+  presentStatus,
+} from "../operations/managers_client.ts";
 import { withClient } from "../operations/queue_client.ts";
+import type { PartitionRow } from "./cluster_view.ts";
 
 /** For what a broker is asked once. */
 const ASK_MS = 3_000;
-const NOT_BY_USE = { name: AUTO_CREATE, value: "false" } as const;
-const KEPT_UNTIL_DONE = { name: UNTIL_DONE, value: "true" } as const;
 
-interface CreateTopicFlags {
-  readonly partitions: number;
-  readonly retentionBytes: number;
-  readonly retentionTime: number;
-  readonly compact: boolean;
-  readonly autoCreate: "on" | "off";
-  readonly untilDone: boolean;
-}
+const autoCreate = {
+  type: "choice",
+  choices: ["on", "off"],
+  help: "whether Kafka clients make it again by using it, once it was deleted",
+} as const;
+
+export const createFlags = {
+  partitions: {
+    type: "integer",
+    min: 1,
+    max: limits.topicPartitions,
+    default: "1",
+    help: "how many partitions it has",
+  },
+  retentionBytes: { type: "size", default: "0", help: "how much is kept of each; 0: all" },
+  retentionTime: {
+    type: "duration",
+    default: "0",
+    help: "how long it is kept, an eighth and 10s longer at most; 0: no limit",
+  },
+  compact: { type: "boolean", help: "keep the last message of each key" },
+  autoCreate: { ...autoCreate, default: "on" },
+  untilDone: { type: "boolean", help: "messages go when every group has finished them" },
+} as const;
 
 export async function createTopic(
-  { flags, args: { name }, ...output }: Invocation<CreateTopicFlags, Words<"name">>,
+  { flags, args: { name }, ...output }: Invocation<FlagValues<typeof createFlags>, Words<"name">>,
   ask: Ask,
 ): Promise<void> {
   const { partitions } = flags;
   const settings = { retentionBytes: flags.retentionBytes, retentionMs: flags.retentionTime };
-  const request = { requestId: newRequestId(), name, partitions, settings };
   const isLimited = settings.retentionBytes + settings.retentionMs > 0;
   const policy = { name: "cleanup.policy", value: isLimited ? "compact,delete" : "compact" };
   const options = [
     ...(flags.compact ? [policy] : []),
-    ...(flags.autoCreate === "on" ? [] : [NOT_BY_USE]),
-    ...(flags.untilDone ? [KEPT_UNTIL_DONE] : []),
+    ...(flags.autoCreate === "on" ? [] : [{ name: AUTO_CREATE, value: "false" }]),
+    ...(flags.untilDone ? [{ name: UNTIL_DONE, value: "true" }] : []),
   ];
-  if (options.length === 0) await ask(createTopicMethod, request);
-  else await ask(createConfiguredTopicMethod, { ...request, options });
+  await makeTopic(ask, name, partitions, settings, options.length === 0 ? null : options);
   const text = `created topic ${name} with ${counted(partitions, "partition")}`;
   await printResult(output, { topic: name, partitions, ...settings }, text);
 }
@@ -72,8 +90,8 @@ export async function describeTopic(
   ask: Ask,
 ): Promise<void> {
   const topic = await readTopic(ask, "describe", name);
-  const status = await ask(clusterStatusMethod, { consistency: "linearizable" });
-  const partitions = await withOffsets(flags, name, partitionRows(status, name));
+  const status = await presentStatus(ask);
+  const partitions = await withOffsets(flags, partitionRows(status, name));
   const options = await readOptions(ask, name);
   const own = partitions.map(({ topic: _, ...row }) => row);
   const settings = Object.fromEntries(options.map(({ name, value }) => [name, value]));
@@ -85,30 +103,39 @@ export async function describeTopic(
   ]);
 }
 
-interface AlterTopicFlags {
-  readonly partitions: number | undefined;
-  readonly retentionBytes: number | undefined;
-  readonly retentionTime: number | undefined;
-  readonly autoCreate: "on" | "off" | undefined;
-  readonly untilDone: "on" | "off" | undefined;
-}
+export const alterFlags = {
+  partitions: {
+    type: "integer",
+    min: 1,
+    max: limits.topicPartitions,
+    help: "new number of partitions; never fewer than there are",
+  },
+  retentionBytes: { type: "size", help: "how much is kept of each partition; 0: all" },
+  retentionTime: {
+    type: "duration",
+    help: "how long it is kept, an eighth and 10s longer at most; 0: no limit",
+  },
+  autoCreate,
+  untilDone: {
+    type: "choice",
+    choices: ["on", "off"],
+    help: "whether messages go when every group has finished them",
+  },
+} as const;
 
 export async function alterTopic(
-  { flags, args: { name }, ...output }: Invocation<AlterTopicFlags, Words<"name">>,
+  { flags, args: { name }, ...output }: Invocation<FlagValues<typeof alterFlags>, Words<"name">>,
   ask: Ask,
 ): Promise<void> {
   const partitions = flags.partitions ?? null;
   const retentionBytes = flags.retentionBytes ?? null;
   const retentionMs = flags.retentionTime ?? null;
   const isSized = partitions !== null || retentionBytes !== null || retentionMs !== null;
-  const options = [
-    ...(flags.autoCreate === undefined
-      ? []
-      : [{ ...NOT_BY_USE, value: flags.autoCreate === "on" ? null : NOT_BY_USE.value }]),
-    ...(flags.untilDone === undefined
-      ? []
-      : [{ ...KEPT_UNTIL_DONE, value: flags.untilDone === "on" ? KEPT_UNTIL_DONE.value : null }]),
-  ];
+  const options: { name: string; value: string | null }[] = [];
+  const { autoCreate, untilDone } = flags;
+  // Null takes an option away.
+  if (autoCreate) options.push({ name: AUTO_CREATE, value: autoCreate === "on" ? null : "false" });
+  if (untilDone) options.push({ name: UNTIL_DONE, value: untilDone === "on" ? "true" : null });
   if (!isSized && options.length === 0) {
     throw new TrilogError("usage", `Cannot alter topic ${name}: say what is to change`);
   }
@@ -118,15 +145,12 @@ export async function alterTopic(
   }
   if (options.length > 0) {
     const untouched = { retentionBytes: null, retentionMs: null };
-    const request = { requestId: newRequestId(), name, ...untouched };
-    await ask(configureTopicMethod, { ...request, options });
+    await ask(configureTopicMethod, { requestId: newRequestId(), name, ...untouched, options });
   }
   const topic = await readTopic(ask, "alter", name);
   const size = counted(topic.partitions.length, "partition");
-  const text = `topic ${name} now has ${size}, ${
-    kept(topic.settings, await readOptions(ask, name))
-  }`;
-  await printResult(output, topicObject(topic), text);
+  const retention = kept(topic.settings, await readOptions(ask, name));
+  await printResult(output, topicObject(topic), `topic ${name} now has ${size}, ${retention}`);
 }
 
 export async function deleteTopic(
@@ -165,7 +189,7 @@ function optionLines(options: readonly TopicOption[]): string[] {
   ];
 }
 
-type Row = ReturnType<typeof partitionRows>[number] & {
+type Row = PartitionRow & {
   /** The last compaction by key, where there was one. */
   readonly compacted?: NonNullable<AnswerOf<typeof compactedMethod>["last"]>;
 };
@@ -181,25 +205,16 @@ function compactionLines(partitions: readonly Row[]): string[] {
 }
 
 /** The managers have the offsets of the last heartbeat, the leaders the present ones. */
-function withOffsets(
-  flags: QueueFlags,
-  topic: string,
-  rows: readonly Row[],
-): Promise<Row[]> {
+function withOffsets(flags: QueueFlags, rows: readonly Row[]): Promise<Row[]> {
   return withClient(flags, (client) =>
     Promise.all(rows.map(async (row) => {
-      const { partition } = row;
+      const { topic, partition } = row;
       const ask = (at: "earliest" | "latest") => client.offset(topic, partition, at);
       try {
         const [startOffset, endOffset] = await Promise.all([ask("earliest"), ask("latest")]);
         const bounds = { deadlineMs: ASK_MS };
-        const { last } = await client.partitionRequest(
-          topic,
-          partition,
-          compactedMethod,
-          {},
-          bounds,
-        )
+        const { last } = await client
+          .partitionRequest(topic, partition, compactedMethod, {}, bounds)
           // Brokers of earlier releases compact nothing.
           .catch(() => ({ last: null }));
         return { ...row, startOffset, endOffset, ...(last === null ? {} : { compacted: last }) };
@@ -213,7 +228,7 @@ function topicObject({ name, partitions, settings }: TopicMetadata) {
   return { topic: name, partitions: partitions.length, ...settings };
 }
 
-function partitionTable(partitions: ReturnType<typeof partitionRows>): string[] {
+function partitionTable(partitions: readonly Row[]): string[] {
   return tableLines(
     [right("PARTITION"), "STATE", "LEADER", "REPLICAS", "OFFSETS", right("SIZE")],
     partitions.map((row) => [
@@ -227,10 +242,8 @@ function partitionTable(partitions: ReturnType<typeof partitionRows>): string[] 
   );
 }
 
-function kept(
-  { retentionBytes, retentionMs }: TopicSettings,
-  options: readonly TopicOption[],
-): string {
+function kept(settings: TopicSettings, options: readonly TopicOption[]): string {
+  const { retentionBytes, retentionMs } = settings;
   const bounds = [
     ...(compactionOf(options) === null ? [] : ["the last message of each key"]),
     ...(retentionBytes > 0 ? [`${formatSize(retentionBytes)} of each`] : []),

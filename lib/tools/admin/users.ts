@@ -27,9 +27,7 @@ async function newVerifiers(terminal: Terminal, { newPasswordFile }: PasswordFla
   return verifiersOf(password, () => randomBytes(SALT_BYTES));
 }
 
-interface AddUserFlags extends PasswordFlags {
-  readonly admin: boolean;
-}
+type AddUserFlags = PasswordFlags & { readonly admin: boolean };
 
 export async function addUser(
   { flags, args: { name: user }, ...output }: Invocation<AddUserFlags, Words<"name">>,
@@ -40,10 +38,8 @@ export async function addUser(
     await ask(addUserMethod, { requestId: newRequestId(), user, verifiers, grants });
     await printResult(output, { user, grants }, `added user ${user}`);
     if (flags.admin && flags.tokenFile !== undefined && !output.json) {
-      printError(
-        output.terminal,
-        "holders of a token keep all rights: give clients users in its place",
-      );
+      const hint = "holders of a token keep all rights: give clients users in its place";
+      printError(output.terminal, hint);
     }
     return 0;
   });
@@ -51,8 +47,8 @@ export async function addUser(
 
 export async function listUsers(output: Invocation, ask: Ask): Promise<void> {
   const { users } = await ask(listUsersMethod, { consistency: "linearizable" });
-  const objects = users.map(({ name: user, grants, createdAtMs }) => ({
-    user,
+  const objects = users.map(({ name, grants, createdAtMs }) => ({
+    user: name,
     grants,
     createdAtMs,
   }));

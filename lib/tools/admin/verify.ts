@@ -2,48 +2,35 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { type Fault, verifyDirectory } from "../../consensus/storage/inspect.ts";
-import type { Invocation } from "../cli/command.ts";
+import type { Invocation, Telling } from "../cli/command.ts";
 import { type QueueFlags } from "../cli/common_flags.ts";
 import { exitStatus } from "../cli/program.ts";
-import { printError, printLines, type Terminal } from "../cli/terminal.ts";
+import { printError, printLines, printResults } from "../cli/terminal.ts";
 import { counted, groupedNumber } from "../cli/units.ts";
 import { checks, existingDataDirectory, faultLine } from "../inspect/deno_data_directory.ts";
 import { withClient } from "../operations/queue_client.ts";
 import { readReceipts } from "../receipts/deno_receipt_file.ts";
 import { topicsOf } from "../receipts/topics.ts";
 
-interface VerifyFlags extends QueueFlags {
-  readonly receipts: string | undefined;
-  readonly timeout: number;
-}
+type VerifyFlags = QueueFlags & { readonly receipts: string | undefined; readonly timeout: number };
 
 export async function verify(
-  { args, flags, json, terminal }: Invocation<
-    VerifyFlags,
-    { readonly directory: string | undefined }
-  >,
+  { args, flags, ...output }: Invocation<VerifyFlags, { readonly directory: string | undefined }>,
 ): Promise<number> {
   if ((args.directory === undefined) === (flags.receipts === undefined)) {
     throw new TrilogError("usage", "Cannot verify: name a data directory, or --receipts FILE");
   }
-  if (args.directory === undefined) return await verifyReceipts(flags, json, terminal);
+  if (args.directory === undefined) return await verifyReceipts(flags, output);
   const found = verifyDirectory(existingDataDirectory(args.directory), checks);
-  for (const fault of found) {
-    await terminal.print(json ? JSON.stringify(fault) : textOf(fault));
-  }
+  await printResults(output, found, found.map(textOf));
   const { length } = found.filter(({ harmless }) => !harmless);
-  if (!json) {
-    const count = length === 1 ? "1 fault" : `${length} faults`;
-    printError(terminal, `${args.directory}: ${length === 0 ? "sound" : count}`);
-  }
+  const count = length === 1 ? "1 fault" : `${length} faults`;
+  const verdict = `${args.directory}: ${length === 0 ? "sound" : count}`;
+  if (!output.json) printError(output.terminal, verdict);
   return length === 0 ? exitStatus.done : exitStatus.failed;
 }
 
-async function verifyReceipts(
-  flags: VerifyFlags,
-  json: boolean,
-  terminal: Terminal,
-): Promise<number> {
+async function verifyReceipts(flags: VerifyFlags, { json, terminal }: Telling): Promise<number> {
   const receipts = await readReceipts(flags.receipts!);
   const { named, ...count } = await withClient(
     flags,

@@ -15,6 +15,8 @@ import { exitStatus } from "../cli/program.ts";
 import type { Repl } from "../cli/repl.ts";
 import { formatDuration } from "../cli/units.ts";
 import { newCaller } from "../credentials/caller.ts";
+import type { SecretFlags } from "../credentials/secrets.ts";
+import type { TlsFlags } from "../credentials/tls_files.ts";
 import { RecordFile, recordFlag } from "./deno_record_file.ts";
 import type { TerminalSession } from "./terminal_session.ts";
 
@@ -74,18 +76,9 @@ export class AppCommand {
   }
 
   /** Throws `usage` for the first of the flags `names` that is given. */
-  refuse(
-    { given }: Pick<AppContext, "given">,
-    names: readonly string[],
-    state: (flag: string) => string,
-  ): void {
+  refuse({ given }: AppContext, names: readonly string[], state: (flag: string) => string): void {
     const stray = names.find((name) => given[name] !== undefined);
     if (stray !== undefined) throw this.usage(state(`--${flagName(stray)}`));
-  }
-
-  /** The file of `--record`, or null. */
-  historyOf({ flags: { record } }: AppContext): RecordFile | null {
-    return record === undefined ? null : new RecordFile(record, this.program);
   }
 
   /**
@@ -101,15 +94,10 @@ export class AppCommand {
     this.refuse(context, [...Object.keys(ownFlags), ...nodeOnly], (flag) => {
       return `--connect makes a terminal without a replica: leave out ${flag}`;
     });
-    const caller = newCaller(context.flags, "terminal");
-    const history = this.historyOf(context);
-    try {
+    return await withCaller(context.flags, "terminal", this.program, async (caller, history) => {
       const served = session.serve(newRepl(caller, history));
       return await unlessAborted(served, context.signal) ?? exitStatus.interrupted;
-    } finally {
-      history?.close();
-      caller.close();
-    }
+    });
   }
 
   /** Throws `usage` where an answer could not come in time. */
@@ -121,5 +109,22 @@ export class AppCommand {
   /** Time for the answer to a command that is asked for now. */
   timeoutOf({ flags: { timeout }, words }: AppContext): number {
     return words.length === 0 ? timeout : timeAfterStart(timeout, systemClock.monotonicMs());
+  }
+}
+
+/** Runs with a caller of this `name` and the file of `--record`, and closes both whatever happens. */
+export async function withCaller<T>(
+  flags: SecretFlags & TlsFlags & { readonly record: string | undefined },
+  name: string,
+  program: string,
+  run: (caller: RpcClient, history: RecordFile | null) => Promise<T>,
+): Promise<T> {
+  const caller = newCaller(flags, name);
+  const history = flags.record === undefined ? null : new RecordFile(flags.record, program);
+  try {
+    return await run(caller, history);
+  } finally {
+    history?.close();
+    caller.close();
   }
 }

@@ -1,20 +1,22 @@
 /** An ATM with a replica of its own, and its terminal unless it only serves. */
 
 import { bankApp } from "../../apps/bank/application.ts";
+import { SHORTEST_TIMEOUT_MS } from "../../apps/bank/client.ts";
 import { BankMachine } from "../../apps/bank/machine.ts";
 import { serveFirstClients } from "../../consensus/node/first_clients.ts";
 import { LocalBackend } from "../../consensus/node/backends.ts";
 import { catchUpText } from "../../consensus/node/member_commands.ts";
 import { Node } from "../../consensus/node/node.ts";
 import { exitStatus } from "../cli/program.ts";
-import { nodeOptions } from "./app_node.ts";
-import { serveGroup } from "./group_http.ts";
+import { nodeOptions, serveGroup } from "./app_node.ts";
 import { serve } from "../launch/serving.ts";
-import { atm, type AtmContext, replOf, sessionOf } from "./atm_terminal.ts";
+import { atm, type AtmContext, replOf, sessionOf } from "./atm.ts";
+import { RecordFile } from "./deno_record_file.ts";
 
 /** Runs it to its end; resolves with the exit status. */
 export async function runAtm(context: AtmContext): Promise<number> {
   const { flags, given, terminal, words } = context;
+  atm.checkTimeout(context, SHORTEST_TIMEOUT_MS);
   if (flags.serve) {
     atm.refuse(
       context,
@@ -30,7 +32,7 @@ export async function runAtm(context: AtmContext): Promise<number> {
   const options = nodeOptions(atm, context, bankApp, logLevel, (line) => session.note(line));
   // The log says the same, where it is shown.
   const note = (text: string) => logLevel === "warn" ? session.note(text) : undefined;
-  const history = atm.historyOf(context);
+  const history = flags.record === undefined ? null : new RecordFile(flags.record, "atm");
   return await serve(terminal, context.signal, (onFatal) => {
     const node = Node.start({
       ...options,

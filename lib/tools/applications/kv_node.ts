@@ -5,11 +5,10 @@ import { startExpirer } from "../../apps/kv/expirer.ts";
 import { KvMachine } from "../../apps/kv/machine.ts";
 import { WATCH_METHOD, Watching } from "../../apps/kv/watching.ts";
 import { serveFirstClients } from "../../consensus/node/first_clients.ts";
-import { Node, type NodeOptions } from "../../consensus/node/node.ts";
-import { nodeOptions } from "./app_node.ts";
-import { type PageOptions, serveGroup } from "./group_http.ts";
+import { Node } from "../../consensus/node/node.ts";
+import { nodeOptions, serveGroup } from "./app_node.ts";
 import { serve } from "../launch/serving.ts";
-import { CLOCK_ERROR_RATIO, kv, type KvContext } from "./kv_flags.ts";
+import { CLOCK_ERROR_RATIO, kv, type KvContext } from "./kv.ts";
 
 /** Runs it to its end; resolves with the exit status. */
 export async function runNode(context: KvContext): Promise<number> {
@@ -41,7 +40,7 @@ export async function runNode(context: KvContext): Promise<number> {
   });
 }
 
-function kvNodeOptions(context: KvContext): Omit<NodeOptions, "onFatal"> & PageOptions {
+function kvNodeOptions(context: KvContext) {
   const { flags, terminal, words } = context;
   if (words.length > 0) throw kv.usage("a node runs no command: it takes --connect HOST:PORT");
   kv.refuse(context, ["base64", "timeout", "record"], (flag) => {

@@ -85,12 +85,10 @@ function kvOperation(request: KvAsked): Recordable | null {
     case "delete":
       return { f: request.op, key: valueText(request.key) };
     case "set":
+      return { f: "set", key: valueText(request.key), value: valueText(request.value) };
     case "cas": {
-      const value = valueText(request.value);
-      const key = valueText(request.key);
-      if (request.op === "set") return { f: "set", key, value };
       const old = request.old === null ? null : valueText(request.old);
-      return { f: "cas", key, value: [old, value] };
+      return { f: "cas", key: valueText(request.key), value: [old, valueText(request.value)] };
     }
     default:
       return null;

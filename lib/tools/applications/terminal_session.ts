@@ -1,7 +1,7 @@
 /** Commands for a replicated application from a terminal with a prompt, a pipe, or one call. */
 
 import { concatBytes, displayText, utf8 } from "../../base/bytes.ts";
-import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { printable } from "../../base/visible.ts";
 import type { Context } from "../cli/command.ts";
 import { HistoryFile, historyPath } from "../cli/deno_history_file.ts";
@@ -67,7 +67,7 @@ export class TerminalSession {
       if (failed) printError(this.terminal, shown);
       else await this.print(shown);
     }
-    return reply.code === null ? exitStatus.done : statusOfCode(reply.code);
+    return reply.code === null ? exitStatus.done : statusOf(new TrilogError(reply.code, ""));
   }
 
   private print(result: string | Uint8Array): Promise<void> | void {
@@ -106,8 +106,4 @@ function harmless(text: string): string {
     /(?![\n\t])\p{Cc}/gu,
     (character) => `\\u{${character.codePointAt(0)!.toString(16)}}`,
   );
-}
-
-function statusOfCode(code: ErrorCode): number {
-  return statusOf(new TrilogError(code, ""));
 }

@@ -6,53 +6,35 @@ import { sleep } from "../../base/clock.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Invocation } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
-import { Samples } from "../cli/samples.ts";
 import { printError, type Terminal } from "../cli/terminal.ts";
 import { Client } from "../../queue/client/client.ts";
-import { createTopicMethod } from "../../queue/protocol/mod.ts";
 import { clientAccess } from "../credentials/caller.ts";
 import { type Plan, planCluster } from "../launch/deno_cluster_plan.ts";
 import { LocalCluster, whenReady } from "../launch/local_cluster.ts";
-import { printFigures, rounded } from "./figures.ts";
+import { makeTopic, managerAsker } from "../operations/managers_client.ts";
+import { latencies, printFigures, Samples } from "./figures.ts";
 
 const TOPIC = "failover";
 const CREATE_MS = 30_000;
 const SETTLE_MS = 1_500;
 const WATCH_MS = 3_000;
 
+/** A killed broker is started again before the next kill. The cluster and its files are gone afterwards. */
 export async function benchFailover(
-  { flags, json, terminal, signal }: Invocation<
-    { readonly runs: number; readonly basePort: number }
-  >,
+  { flags, signal, ...output }: Invocation<{ readonly runs: number; readonly basePort: number }>,
 ): Promise<number> {
-  const gaps = await measureFailover(flags.basePort, flags.runs, terminal, signal);
-  if (gaps === null) return exitStatus.interrupted;
-  return await printFigures(terminal, json, {
-    runs: gaps.count,
-    p50Ms: rounded(gaps.quantile(0.5)),
-    maxMs: rounded(gaps.max),
-  });
-}
-
-/**
- * Gaps in milliseconds, one a kill; a killed broker is started again before the next. Null where
- * the signal ended it. The cluster and its files are gone afterwards.
- */
-async function measureFailover(
-  basePort: number,
-  runs: number,
-  terminal: Terminal,
-  signal: AbortSignal,
-): Promise<Samples | null> {
+  const { runs, basePort } = flags;
   const data = Deno.makeTempDirSync({ prefix: "trilog-bench-" });
   const plan = planCluster({ data, managers: 3, brokers: 3, basePort }, {});
-  const cluster = new LocalCluster(terminal, true);
-  try {
-    return await unlessAborted(gapsOfKills(cluster, plan, runs, terminal), signal);
-  } finally {
+  const cluster = new LocalCluster(output.terminal, true);
+  const measuring = gapsOfKills(cluster, plan, runs, output.terminal);
+  const gaps = await unlessAborted(measuring, signal).finally(async () => {
     await cluster.stop();
     Deno.removeSync(data, { recursive: true });
-  }
+  });
+  if (gaps === null) return exitStatus.interrupted;
+  const { p50Ms, maxMs } = latencies(gaps);
+  return await printFigures(output, { runs, p50Ms, maxMs });
 }
 
 async function gapsOfKills(
@@ -65,13 +47,7 @@ async function gapsOfKills(
   await whenReady(plan, clientAccess({}));
   const client = await Client.connect({ bootstrap: plan.bootstrap });
   try {
-    const request = {
-      requestId: client.newRequestId(),
-      name: TOPIC,
-      partitions: 1,
-      settings: { retentionBytes: 0, retentionMs: 0 },
-    };
-    await client.managers.request(createTopicMethod, request, CREATE_MS);
+    await makeTopic(managerAsker(client.managers, CREATE_MS), TOPIC, 1);
     const gaps = new Samples(runs);
     for (let run = 1; run <= runs; run += 1) {
       const gapMs = await gapOfOneKill(client, cluster, plan);

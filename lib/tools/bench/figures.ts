@@ -2,14 +2,38 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
-import { Samples } from "../cli/samples.ts";
-import { printLines, type Terminal } from "../cli/terminal.ts";
+import { printResult, type ResultOutput } from "../cli/terminal.ts";
 import { groupedNumber } from "../cli/units.ts";
 
 /** How many operations, and how many at a time. */
 export interface Work {
   readonly messages: number;
   readonly inFlight: number;
+}
+
+/** Latencies of a measurement. */
+export class Samples {
+  private readonly values: Float64Array;
+  count = 0;
+  /** The values in order, until more are added. */
+  private sorted: Float64Array | null = null;
+
+  /** Room for this many values; more are not kept. */
+  constructor(capacity: number) {
+    this.values = new Float64Array(capacity);
+  }
+
+  add(value: number): void {
+    if (this.count < this.values.length) this.values[this.count++] = value;
+    this.sorted = null;
+  }
+
+  /** The value that a share of all lies at or below: 0.5 is the median. 0 without values. */
+  quantile(share: number): number {
+    if (this.count === 0) return 0;
+    this.sorted ??= this.values.slice(0, this.count).sort();
+    return this.sorted[Math.min(this.count - 1, Math.floor(this.count * share))];
+  }
 }
 
 /**
@@ -55,7 +79,7 @@ export function latencies(samples: Samples): Record<string, number> {
   return {
     p50Ms: rounded(samples.quantile(0.5)),
     p99Ms: rounded(samples.quantile(0.99)),
-    maxMs: rounded(samples.max),
+    maxMs: rounded(samples.quantile(1)),
   };
 }
 
@@ -65,19 +89,16 @@ export function rounded(value: number): number {
 
 /** One JSON object, or a line a figure. Resolves with the exit status. */
 export async function printFigures(
-  terminal: Terminal,
-  json: boolean,
+  output: ResultOutput,
   figures: Readonly<Record<string, string | number>>,
 ): Promise<number> {
-  const lines = json
-    ? [JSON.stringify(figures)]
-    : Object.entries(figures).map(([name, value]) =>
-      `${name.padEnd(20)} ${typeof value === "number" ? shown(value) : value}`
-    );
-  await printLines(terminal, lines);
+  const lines = Object.entries(figures).map(([name, value]) =>
+    `${name.padEnd(20)} ${shown(value)}`
+  );
+  await printResult(output, figures, lines);
   return 0;
 }
 
-function shown(value: number): string {
-  return Number.isInteger(value) ? groupedNumber(value) : String(value);
+function shown(value: string | number): string {
+  return Number.isInteger(value) ? groupedNumber(Number(value)) : String(value);
 }

@@ -2,26 +2,39 @@
 
 import { unlessAborted } from "../../base/abort.ts";
 import { systemClock } from "../../base/system_clock.ts";
-import type { Compression } from "../../queue/batch/compression.ts";
+import { compressions } from "../../queue/batch/compression.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { Producer } from "../../queue/client/producer.ts";
-import { createTopicMethod, deleteTopicMethod } from "../../queue/protocol/mod.ts";
+import { deleteTopicMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation } from "../cli/command.ts";
-import type { QueueFlags } from "../cli/common_flags.ts";
+import { queueFlags } from "../cli/common_flags.ts";
+import type { FlagValues } from "../cli/flags.ts";
 import { exitStatus } from "../cli/program.ts";
+import { makeTopic, managerAsker } from "../operations/managers_client.ts";
 import { withClient } from "../operations/queue_client.ts";
-import { latencies, printFigures, rates, type Work } from "./figures.ts";
-import { Samples } from "../cli/samples.ts";
+import { latencies, printFigures, rates, Samples, type Work } from "./figures.ts";
 
 const TOPIC_MS = 10_000;
 
-interface LoadFlags extends QueueFlags {
-  readonly messages: number;
-  readonly size: number;
-  readonly partitions: number;
-  readonly compression: Compression;
-}
+export const loadFlags = {
+  size: { type: "size", default: "100", help: "bytes of a message" },
+  partitions: {
+    type: "integer",
+    min: 1,
+    max: 1_000,
+    default: "1",
+    help: "partitions of the topic",
+  },
+  compression: {
+    type: "choice",
+    choices: compressions,
+    default: "none",
+    help: "how batches are compressed",
+  },
+  ...queueFlags,
+} as const;
 
+type LoadFlags = FlagValues<typeof loadFlags> & { readonly messages: number };
 type InFlightFlags = LoadFlags & { readonly inFlight: number };
 
 /** What a measurement works on: a topic of its own, and a producer for it. */
@@ -65,20 +78,29 @@ export function measureConsume(invocation: Invocation<LoadFlags>): Promise<numbe
   });
 }
 
-/** Prints the figures that `measure` resolves with. */
+/** Prints the figures of `measure`. Its topic is deleted at the end, after a failure and Ctrl-C, too. */
 function underLoad(
-  { flags, json, terminal, signal }: Invocation<LoadFlags>,
+  { flags, signal, ...output }: Invocation<LoadFlags>,
   batching: { readonly lingerMs?: number },
   measure: (bench: Bench) => Promise<object>,
 ): Promise<number> {
-  return withTopic(flags, signal, async (client, topic) => {
-    const { partitions, size, compression } = flags;
+  const { partitions, size, compression } = flags;
+  const run = async (client: Client, topic: string) => {
     const producer = client.producer({ compression, ...batching });
     await producer.prepare(topic);
     const load = { topic, partitions, size };
-    const figures = await measure({ client, producer, load });
-    return await printFigures(terminal, json, { ...load, ...figures });
-  });
+    return await printFigures(output, { ...load, ...await measure({ client, producer, load }) });
+  };
+  return withClient(flags, async (client) => {
+    const ask = managerAsker(client.managers, TOPIC_MS);
+    const name = `bench-${client.newRequestId()}`;
+    await makeTopic(ask, name, partitions);
+    try {
+      return await unlessAborted(run(client, name), signal) ?? exitStatus.interrupted;
+    } finally {
+      await ask(deleteTopicMethod, { requestId: client.newRequestId(), name });
+    }
+  }, { signal });
 }
 
 async function readAll(client: Client, topic: string, partition: number): Promise<number> {
@@ -87,27 +109,6 @@ async function readAll(client: Client, topic: string, partition: number): Promis
   let count = 0;
   while (reader.offset < end) count += (await reader.next()).records.length;
   return count;
-}
-
-/** Runs on a topic of its own, which is deleted at the end, after a failure and Ctrl-C, too. */
-function withTopic(
-  flags: LoadFlags,
-  signal: AbortSignal,
-  run: (client: Client, topic: string) => Promise<number>,
-): Promise<number> {
-  return withClient(flags, async (client) => {
-    const name = `bench-${client.newRequestId()}`;
-    const settings = { retentionBytes: 0, retentionMs: 0 };
-    const { partitions } = flags;
-    const create = { requestId: client.newRequestId(), name, partitions, settings };
-    await client.managers.request(createTopicMethod, create, TOPIC_MS);
-    try {
-      return await unlessAborted(run(client, name), signal) ?? exitStatus.interrupted;
-    } finally {
-      const requestId = client.newRequestId();
-      await client.managers.request(deleteTopicMethod, { requestId, name }, TOPIC_MS);
-    }
-  }, { signal });
 }
 
 interface Load extends Work {
@@ -138,9 +139,6 @@ export async function produceMany(producer: Producer, load: Load): Promise<Recor
   for (let at = 0; at < Math.min(load.inFlight, load.messages); at += 1) sendNext();
   await promise;
   const tookMs = systemClock.monotonicMs() - startMs;
-  return {
-    messages: load.messages,
-    ...rates(load.messages, load.size, tookMs),
-    ...latencies(samples),
-  };
+  const { messages, size } = load;
+  return { messages, ...rates(messages, size, tookMs), ...latencies(samples) };
 }

@@ -6,15 +6,14 @@ import { utf8 } from "../../base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
-import type { RpcClient } from "../../consensus/net/rpc_client.ts";
 import { RemoteBackend } from "../../consensus/node/backends.ts";
-import { RecordFile } from "../applications/deno_record_file.ts";
+import { withCaller } from "../applications/app_command.ts";
+import { recordFlag } from "../applications/deno_record_file.ts";
 import { RecordedAtmClient, RecordedKvClient } from "../applications/recorded_clients.ts";
 import type { Invocation } from "../cli/command.ts";
 import { securityFlags } from "../cli/common_flags.ts";
 import type { FlagValues } from "../cli/flags.ts";
 import { printError, type Terminal } from "../cli/terminal.ts";
-import { newCaller } from "../credentials/caller.ts";
 import { measured, printFigures, type Work } from "./figures.ts";
 
 /** Every client stays within this; an answer that takes longer is a failure. */
@@ -28,15 +27,20 @@ const EMPTYING_TRIES = 5;
 /** Never aborts: what was put there is taken away after Ctrl-C, too. */
 const UNINTERRUPTED = new AbortController().signal;
 
-interface StoreFlags extends Work, FlagValues<typeof securityFlags> {
-  readonly connect: readonly string[];
-  readonly record: string | undefined;
-}
+export const storeFlags = {
+  connect: { type: "addresses", required: true, help: "nodes to ask" },
+  messages: { type: "integer", min: 1, default: "20000", help: "operations of each kind" },
+  inFlight: { type: "integer", min: 1, default: "64", help: "operations at a time" },
+  record: recordFlag,
+  ...securityFlags,
+} as const;
+
+type StoreFlags = FlagValues<typeof storeFlags>;
 
 export function measureKv(
   { flags, json, terminal, signal }: Invocation<StoreFlags & { readonly size: number }>,
 ): Promise<number> {
-  return withCaller(flags, async (caller, history) => {
+  return withCaller(flags, "bench", "bench", async (caller, history) => {
     const backend = new KvRemoteBackend(caller, flags.connect, systemClock);
     const options = { backend, clock: systemClock, unique: randomIdentity, timeoutMs: TIMEOUT_MS };
     const prefix = `bench-${randomIdentity()}-`;
@@ -56,29 +60,24 @@ export function measureKv(
         const request = { op: "delete", key: key(number), requestId: null } as const;
         requireDone(await clients[worker].run(request));
       });
-    const figures = await cleaningUp(
-      terminal,
-      `keys ${prefix}*`,
-      deleteAll,
-      async () => {
-        const sets = await measured(flags, signal, async (number, worker) => {
-          requireDone(await clients[worker].run(set(key(number), valueOf(number))));
-        });
-        const gets = await measured(flags, signal, async (number, worker) => {
-          requireDone(await clients[worker].run({ op: "get", key: key(number) }));
-        });
-        return { ...named("set", sets), ...named("get", gets) };
-      },
-    );
+    const figures = await cleaningUp(terminal, `keys ${prefix}*`, deleteAll, async () => {
+      const sets = await measured(flags, signal, async (number, worker) => {
+        requireDone(await clients[worker].run(set(key(number), valueOf(number))));
+      });
+      const gets = await measured(flags, signal, async (number, worker) => {
+        requireDone(await clients[worker].run({ op: "get", key: key(number) }));
+      });
+      return { ...named("set", sets), ...named("get", gets) };
+    });
     const { size, inFlight } = flags;
-    return await printFigures(terminal, json, { size, inFlight, ...figures });
+    return await printFigures({ terminal, json }, { size, inFlight, ...figures });
   });
 }
 
 export function measureAtm(
   { flags, json, terminal, signal }: Invocation<StoreFlags>,
 ): Promise<number> {
-  return withCaller(flags, async (caller, history) => {
+  return withCaller(flags, "bench", "bench", async (caller, history) => {
     const backend = new RemoteBackend(caller, flags.connect, systemClock);
     const options = { backend, clock: systemClock, unique: randomIdentity };
     const clients = Array.from({ length: flags.inFlight }, () => {
@@ -114,7 +113,7 @@ export function measureAtm(
         ...named("balance", balances),
       };
     });
-    return await printFigures(terminal, json, { inFlight: flags.inFlight, ...figures });
+    return await printFigures({ terminal, json }, { inFlight: flags.inFlight, ...figures });
   });
 }
 
@@ -154,36 +153,18 @@ async function cleaningUp<T>(
   }
 }
 
-async function withCaller<T>(
-  flags: StoreFlags,
-  run: (caller: RpcClient, history: RecordFile | null) => Promise<T>,
-): Promise<T> {
-  const caller = newCaller(flags, "bench");
-  const history = flags.record === undefined ? null : new RecordFile(flags.record, "bench");
-  try {
-    return await run(caller, history);
-  } finally {
-    history?.close();
-    caller.close();
-  }
-}
-
 type Failed = { readonly ok: false; readonly failure: { readonly message: string } };
 
 function requireDone<Done extends { readonly ok: true }>(
   outcome: Done | Failed,
 ): asserts outcome is Done {
-  if (!outcome.ok) {
-    throw new TrilogError("unavailable", outcome.failure.message);
-  }
+  if (!outcome.ok) throw new TrilogError("unavailable", outcome.failure.message);
 }
 
 /** The figures under names that begin with the operation's. */
 function named(operation: string, figures: Readonly<Record<string, number>>) {
+  const prefixed = (name: string) => `${operation}${name[0].toUpperCase()}${name.slice(1)}`;
   return Object.fromEntries(
-    Object.entries(figures).map(([name, value]) => [
-      `${operation}${name[0].toUpperCase()}${name.slice(1)}`,
-      value,
-    ]),
+    Object.entries(figures).map(([name, value]) => [prefixed(name), value]),
   );
 }

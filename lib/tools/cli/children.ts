@@ -22,12 +22,6 @@ export interface ChildSpec {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** How a process ended by itself. */
-export interface Ending {
-  readonly code: number;
-  readonly signal: string | null;
-}
-
 const LISTENING = /^listening on (\S+)$/m;
 
 /** Of the log of a process that starts, so much is looked at again with what follows. */
@@ -58,18 +52,14 @@ const NO_LIBRARIES = {
 };
 
 /** A server goes on without its log where that cannot be written, such as on a full disk. */
-function keep(log: Pick<LogFile, "append">, chunk: Uint8Array): void {
+function keep(log: LogFile | null, chunk: Uint8Array): void {
   try {
-    log.append(chunk);
+    if (log === null) Deno.stderr.writeSync(chunk);
+    else log.append(chunk);
   } catch {
     // The next part is tried again.
   }
 }
-
-const OWN_LOG: Pick<LogFile, "append" | "close"> = {
-  append: (chunk) => void Deno.stderr.writeSync(chunk),
-  close: () => {},
-};
 
 const ENDS_WITH_STDIN = "TRILOG_ENDS_WITH_STDIN";
 
@@ -82,8 +72,9 @@ export async function starterEnded(terminal: Terminal): Promise<void> {
 /** One server process. */
 export class Child {
   private readonly process: Deno.ChildProcess;
-  readonly ended: Promise<Ending>;
-  private hasEnded = false;
+  readonly ended: Promise<Deno.CommandStatus>;
+  /** False once it has ended. */
+  runs = true;
 
   /** Starts it at once; use {@link listening} to learn when it serves. */
   constructor(readonly spec: ChildSpec) {
@@ -95,18 +86,11 @@ export class Child {
       stdout: "null",
       stderr: "piped",
     }).spawn();
-    this.ended = this.process.status.then(({ code, signal }) => {
-      this.hasEnded = true;
-      return { code, signal };
-    });
+    this.ended = this.process.status.finally(() => this.runs = false);
   }
 
   get pid(): number {
     return this.process.pid;
-  }
-
-  get runs(): boolean {
-    return !this.hasEnded;
   }
 
   /**
@@ -116,7 +100,7 @@ export class Child {
   listening(): Promise<string> {
     const { promise, resolve, reject } = Promise.withResolvers<string>();
     const { id, logFile } = this.spec;
-    const log = logFile === null ? OWN_LOG : new LogFile(logFile);
+    const log = logFile === null ? null : new LogFile(logFile);
     const decoder = new TextDecoder();
     let listens = false;
     let seen = "";
@@ -131,7 +115,7 @@ export class Child {
         listens = true;
         resolve(address);
       }
-      log.close();
+      log?.close();
       reject(startError(id, seen.trim().split("\n").at(-1) ?? ""));
     };
     follow().catch(reject);
@@ -140,7 +124,7 @@ export class Child {
 
   /** Asks it to end; after `graceMs` it is killed. Resolves when it has ended. */
   async stop(clock: Clock, graceMs: number): Promise<void> {
-    if (this.hasEnded) return;
+    if (!this.runs) return;
     this.signal("SIGTERM");
     const timer = clock.after(graceMs, () => this.signal("SIGKILL"));
     await this.ended;

@@ -54,11 +54,11 @@ function flatten(commands: readonly Command[]): Node[] {
   return nodes;
 }
 
-function wordsAt(node: Node): string[] {
-  return [...node.children.map((child) => child.name), ...node.choices];
-}
+/** What a value is completed with: one of these words, files, or names. */
+type Values = readonly string[] | Completion;
 
-function completionOf(flag: Flag): Completion | null {
+function valuesOf(flag: Flag): Values | null {
+  if (flag.type === "choice") return flag.choices;
   return flag.completion ?? (flag.type === "path" ? "file" : null);
 }
 
@@ -67,45 +67,39 @@ function namesCommand(kind: Completion): string {
   return `trilog completions --names ${kind} 2>/dev/null`;
 }
 
-/** What follows a value's pattern in bash. */
-function bashValues(completion: Completion): string {
-  return completion === "file"
-    ? "compopt -o default"
-    : `COMPREPLY=($(compgen -W "$(${namesCommand(completion)})" -- "$current"))`;
-}
-
-function zshValues(completion: Completion): string {
-  return completion === "file" ? "_files" : `compadd -- \${(f)"$(${namesCommand(completion)})"}`;
-}
-
-/** Walks the words already typed to the deepest command, then offers what that one takes. */
-function bashScript(nodes: readonly Node[]): string {
+/** The `case` branches of bash and zsh: they set `variable` to the command, and `offer` values. */
+function branches(nodes: readonly Node[], variable: string, offer: (values: Values) => string) {
   const steps = nodes.filter((node) => node.path !== "").map((node) =>
-    `      ${bashQuoted(node.path)}) path=$next ;;`
-  );
-  const offers = nodes.map((node) => {
-    const flags = node.flags.map(([name]) => `--${name}`).join(" ");
-    const words = [...wordsAt(node)].join(" ");
-    return `    ${bashQuoted(node.path)}) words=${bashQuoted(words)} flags=${bashQuoted(flags)} ;;`;
-  });
-  const positionals = nodes.flatMap(({ path, completion }) =>
-    completion === null ? [] : [`    ${bashQuoted(path)}) ${bashValues(completion)} ;;`]
+    `      ${bashQuoted(node.path)}) ${variable}=$next ;;`
   );
   const values = nodes.flatMap((node) =>
     node.flags.flatMap(([name, flag]) => {
       const pattern = bashQuoted(`${node.path} --${name}`);
-      if (flag.type === "choice") {
-        return [
-          `    ${pattern}) COMPREPLY=($(compgen -W ${
-            bashQuoted(flag.choices.join(" "))
-          } -- "$current")); return ;;`,
-        ];
-      }
-      const completion = completionOf(flag);
-      if (completion !== null) return [`    ${pattern}) ${bashValues(completion)}; return ;;`];
+      const values = valuesOf(flag);
+      if (values !== null) return [`    ${pattern}) ${offer(values)}; return ;;`];
       return flag.type === "boolean" ? [] : [`    ${pattern}) return ;;`];
     })
   );
+  const positionals = nodes.flatMap(({ path, completion }) =>
+    completion === null ? [] : [`    ${bashQuoted(path)}) ${offer(completion)} ;;`]
+  );
+  return { steps, values, positionals };
+}
+
+/** Walks the words already typed to the deepest command, then offers what that one takes. */
+function bashScript(nodes: readonly Node[]): string {
+  const { steps, values, positionals } = branches(nodes, "path", (values) => {
+    if (values === "file") return "compopt -o default";
+    const words = typeof values === "string"
+      ? `"$(${namesCommand(values)})"`
+      : bashQuoted(values.join(" "));
+    return `COMPREPLY=($(compgen -W ${words} -- "$current"))`;
+  });
+  const offers = nodes.map((node) => {
+    const flags = node.flags.map(([name]) => `--${name}`).join(" ");
+    const words = [...node.children.map((child) => child.name), ...node.choices].join(" ");
+    return `    ${bashQuoted(node.path)}) words=${bashQuoted(words)} flags=${bashQuoted(flags)} ;;`;
+  });
   return `# bash completion of trilog: source <(trilog completions bash)
 _trilog() {
   local current=\${COMP_WORDS[COMP_CWORD]} previous=\${COMP_WORDS[COMP_CWORD-1]}
@@ -143,20 +137,11 @@ function bashQuoted(text: string): string {
 
 /** One function that dispatches on the words typed so far, as in bash, with descriptions. */
 function zshScript(nodes: readonly Node[]): string {
-  const steps = nodes.filter((node) => node.path !== "").map((node) =>
-    `      ${bashQuoted(node.path)}) place=$next ;;`
-  );
-  const values = nodes.flatMap((node) =>
-    node.flags.flatMap(([name, flag]) => {
-      const pattern = bashQuoted(`${node.path} --${name}`);
-      if (flag.type === "choice") {
-        return [`    ${pattern}) compadd -- ${flag.choices.map(bashQuoted).join(" ")}; return ;;`];
-      }
-      const completion = completionOf(flag);
-      if (completion !== null) return [`    ${pattern}) ${zshValues(completion)}; return ;;`];
-      return flag.type === "boolean" ? [] : [`    ${pattern}) return ;;`];
-    })
-  );
+  const { steps, values, positionals } = branches(nodes, "place", (values) => {
+    if (values === "file") return "_files";
+    if (typeof values === "string") return `compadd -- \${(f)"$(${namesCommand(values)})"}`;
+    return `compadd -- ${values.map(bashQuoted).join(" ")}`;
+  });
   const offers = nodes.map((node) => {
     const flags = node.flags.map(([name, flag]) => zshItem(`--${name}`, flag.help));
     const children = node.children.map((child) => zshItem(child.name, child.summary));
@@ -165,9 +150,6 @@ function zshScript(nodes: readonly Node[]): string {
       flags=(${flags.join(" ")})
       words_here=(${[...children, ...choices].join(" ")}) ;;`;
   });
-  const positionals = nodes.flatMap(({ path, completion }) =>
-    completion === null ? [] : [`    ${bashQuoted(path)}) ${zshValues(completion)} ;;`]
-  );
   return `#compdef trilog
 # zsh completion of trilog: source <(trilog completions zsh)
 _trilog() {
@@ -211,19 +193,13 @@ function fishScript(nodes: readonly Node[]): string {
         `-a ${fishQuoted(child.name)} -d ${fishQuoted(child.summary)}`
       ),
       ...node.choices.map((choice) => `-a ${fishQuoted(choice)}`),
-      ...fishPositional(node.completion),
+      ...node.completion === null ? [] : [fishValues(node.completion)],
     ];
     const flags = node.flags.map(([name, flag]) => {
-      const value = flag.type === "choice"
-        ? ` -x -a ${fishQuoted(flag.choices.join(" "))}`
-        : completionOf(flag) === "file"
-        ? " -r -F"
-        : completionOf(flag) !== null
-        ? ` -x -a ${fishQuoted(`(${namesCommand(completionOf(flag)!)})`)}`
-        : flag.type === "boolean"
-        ? ""
-        : " -x";
-      return `-l ${name}${value} -d ${fishQuoted(flag.help)}`;
+      const values = valuesOf(flag);
+      const takes = flag.type === "boolean" ? "" : values === "file" ? " -r" : " -x";
+      const offer = values === null ? "" : ` ${fishValues(values)}`;
+      return `-l ${name}${takes}${offer} -d ${fishQuoted(flag.help)}`;
     });
     return [...words, ...flags].map((rest) => `complete -c trilog ${here} ${rest}`);
   });
@@ -244,10 +220,10 @@ ${lines.join("\n")}
 `;
 }
 
-function fishPositional(completion: Completion | null): string[] {
-  if (completion === null) return [];
-  if (completion === "file") return ["-F"];
-  return [`-a ${fishQuoted(`(${namesCommand(completion)})`)}`];
+function fishValues(values: Values): string {
+  if (values === "file") return "-F";
+  const words = typeof values === "string" ? `(${namesCommand(values)})` : values.join(" ");
+  return `-a ${fishQuoted(words)}`;
 }
 
 function fishQuoted(text: string): string {

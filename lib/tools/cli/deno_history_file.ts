@@ -5,6 +5,8 @@ import { dirname } from "node:path";
 /** Lines that are handed to the editor. */
 const KEPT_LINES = 1_000;
 
+type Environment = (variable: string) => string | undefined;
+
 export class HistoryFile {
   /** `path`: null keeps no history. */
   constructor(private readonly path: string | null) {}
@@ -44,20 +46,14 @@ export class HistoryFile {
  * Where the history of a prompt is kept: `TRILOG_HISTORY` (empty: nowhere), else under the user's
  * directory for state; null where there is neither.
  */
-export function historyPath(
-  name: string,
-  environment: (variable: string) => string | undefined,
-): string | null {
+export function historyPath(name: string, environment: Environment): string | null {
   const given = environment("TRILOG_HISTORY");
   if (given !== undefined) return given === "" ? null : given;
   return stateFile(`${name}-history`, environment);
 }
 
 /** A file in the user's directory for state; null where the environment names none. */
-export function stateFile(
-  name: string,
-  environment: (variable: string) => string | undefined,
-): string | null {
+export function stateFile(name: string, environment: Environment): string | null {
   const home = environment("HOME");
   const state = environment("XDG_STATE_HOME") || (home ? `${home}/.local/state` : "");
   return state === "" ? null : `${state}/trilog/${name}`;

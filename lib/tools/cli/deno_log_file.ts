@@ -1,5 +1,7 @@
 /** A log file that does not grow without end: full ones are kept under `.1`, `.2`, ... */
 
+import { unlessMissing } from "./deno_text_file.ts";
+
 export interface LogFileOptions {
   /** Bytes at which a file is full; it ends at the first line break after that. */
   readonly maxBytes: number;
@@ -56,26 +58,13 @@ export class LogFile {
   private rotate(full: Deno.FsFile): Deno.FsFile {
     const { path, options: { kept } } = this;
     for (let number = kept; number > 1; number -= 1) {
-      moveIfThere(`${path}.${number - 1}`, `${path}.${number}`);
+      unlessMissing(() => Deno.renameSync(`${path}.${number - 1}`, `${path}.${number}`));
     }
     // An earlier attempt may have ended here, for want of room for a new file.
-    if (kept > 0) moveIfThere(path, `${path}.1`);
-    const next = Deno.openSync(path, {
-      create: true,
-      write: true,
-      truncate: true,
-      mode: 0o600,
-    });
+    if (kept > 0) unlessMissing(() => Deno.renameSync(path, `${path}.1`));
+    const next = Deno.openSync(path, { create: true, write: true, truncate: true, mode: 0o600 });
     full.close();
     this.bytes = 0;
     return this.file = next;
-  }
-}
-
-function moveIfThere(from: string, to: string): void {
-  try {
-    Deno.renameSync(from, to);
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
   }
 }

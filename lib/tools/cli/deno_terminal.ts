@@ -29,8 +29,9 @@ export function denoTerminal(): Terminal {
     print: (line) => output.print(line),
     flush: () => output.flush(),
     writeError,
-    columns,
-    rows,
+    // A terminal without a known size reports 0.
+    columns: () => consoleSize()?.columns || 80,
+    rows: () => consoleSize()?.rows ?? Infinity,
     setRaw: (raw) => Deno.stdin.setRaw(raw),
     environment: (name) => Deno.env.get(name),
   };
@@ -92,19 +93,10 @@ function writeError(text: string): void {
   }
 }
 
-function columns(): number {
+function consoleSize(): { readonly columns: number; readonly rows: number } | null {
   try {
-    // A terminal without a known size reports 0.
-    return Deno.consoleSize().columns || 80;
+    return Deno.consoleSize();
   } catch {
-    return 80;
-  }
-}
-
-function rows(): number {
-  try {
-    return Deno.consoleSize().rows;
-  } catch {
-    return Infinity;
+    return null;
   }
 }

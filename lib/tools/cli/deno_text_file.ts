@@ -1,4 +1,4 @@
-/** Text files that flags and arguments name, read and written. */
+/** Text files that flags and arguments name, read and written; files that may be missing. */
 
 import { attempt } from "./system_errors.ts";
 import { fileText } from "../../base/text_encoding.ts";
@@ -23,11 +23,15 @@ export function writeTextFile(path: string, text: string): void {
 
 /** Throws where the system does not say. */
 export function exists(path: string): boolean {
+  return unlessMissing(() => Deno.statSync(path)) !== null;
+}
+
+/** What `use` returns; null where its file is not there. */
+export function unlessMissing<T>(use: () => T): T | null {
   try {
-    Deno.statSync(path);
-    return true;
+    return use();
   } catch (thrown) {
-    if (thrown instanceof Deno.errors.NotFound) return false;
+    if (thrown instanceof Deno.errors.NotFound) return null;
     throw thrown;
   }
 }

@@ -41,14 +41,10 @@ export class LineEditor {
   /** Place in `lines`; its length means the line being written. */
   private place: number;
   private draft = "";
-  private readonly complete: (before: string) => readonly string[];
-  private readonly maxHistory: number;
 
-  constructor(options: EditorOptions = {}) {
-    this.complete = options.complete ?? (() => []);
+  constructor(private readonly options: EditorOptions = {}) {
     this.lines = [...(options.history ?? [])];
     this.place = this.lines.length;
-    this.maxHistory = options.maxHistory ?? 1_000;
   }
 
   get line(): string {
@@ -77,7 +73,7 @@ export class LineEditor {
     const room = Math.max(4, columns - textWidth(prompt) - 1);
     const widths = this.characters.map(graphemeWidth);
     let from = 0;
-    let left = sum(widths, 0, this.cursor);
+    let left = widths.slice(0, this.cursor).reduce((sum, width) => sum + width, 0);
     while (left > room) left -= widths[from++];
     let to = this.cursor;
     let used = left;
@@ -88,16 +84,15 @@ export class LineEditor {
   }
 
   private press(name: KeyName): EditorAction {
+    const length = this.characters.length;
     switch (name) {
       case "enter":
         return this.submit();
-      case "interrupt": {
-        const empty = this.characters.length === 0;
+      case "interrupt":
         this.reset();
-        return { kind: "interrupt", empty };
-      }
+        return { kind: "interrupt", empty: length === 0 };
       case "end_of_input":
-        if (this.characters.length === 0) return { kind: "end_of_input" };
+        if (length === 0) return { kind: "end_of_input" };
         return this.remove(this.cursor, this.cursor + 1);
       case "clear_screen":
         return { kind: "clear_screen" };
@@ -109,26 +104,6 @@ export class LineEditor {
         return this.recall(this.place + 1);
       case "insert_deleted":
         return this.insert(this.deleted);
-      default:
-        return this.moveOrDelete(name);
-    }
-  }
-
-  private moveOrDelete(
-    name: Exclude<
-      KeyName,
-      | "enter"
-      | "interrupt"
-      | "end_of_input"
-      | "clear_screen"
-      | "tab"
-      | "up"
-      | "down"
-      | "insert_deleted"
-    >,
-  ): EditorAction {
-    const length = this.characters.length;
-    switch (name) {
       case "left":
         return this.move(this.cursor - 1);
       case "right":
@@ -205,7 +180,7 @@ export class LineEditor {
   private submit(): EditorAction {
     const line = this.line;
     if (line.trim() !== "" && this.lines.at(-1) !== line) this.lines.push(line);
-    if (this.lines.length > this.maxHistory) this.lines.shift();
+    if (this.lines.length > (this.options.maxHistory ?? 1_000)) this.lines.shift();
     this.reset();
     return { kind: "submit", line };
   }
@@ -229,18 +204,12 @@ export class LineEditor {
   private completeWord(): EditorAction {
     const before = this.before;
     const word = before.slice(before.lastIndexOf(" ") + 1);
-    const words = this.complete(before).filter((candidate) => candidate.startsWith(word));
+    const words = this.options.complete?.(before).filter((one) => one.startsWith(word)) ?? [];
     if (words.length === 0) return NONE;
     if (words.length === 1) return this.insert(`${words[0].slice(word.length)} `);
     const shared = commonPrefix(words).slice(word.length);
     return shared === "" ? { kind: "candidates", words: [...words].sort() } : this.insert(shared);
   }
-}
-
-function sum(widths: readonly number[], from: number, to: number): number {
-  let total = 0;
-  for (let at = from; at < to; at += 1) total += widths[at];
-  return total;
 }
 
 function commonPrefix(words: readonly string[]): string {

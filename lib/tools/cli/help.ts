@@ -22,10 +22,7 @@ const PLACEHOLDERS: Readonly<Record<Flag["type"], string>> = {
 };
 
 /** Help of the whole program. */
-export function programHelp(
-  version: string,
-  commands: readonly { readonly name: string; readonly summary: string }[],
-): string {
+export function programHelp(version: string, commands: readonly Command[]): string {
   return [
     `trilog ${version}: replicated systems on one Raft library`,
     "",
@@ -61,11 +58,8 @@ export function commandHelp(command: Command, path: readonly string[]): string {
     lines.push("", "Arguments:", ...aligned(rows));
   }
   const flags = Object.entries<Flag>({ ...command.flags, ...COMMON_FLAGS });
-  lines.push(
-    "",
-    "Flags:",
-    ...aligned(flags.map(([name, flag]) => [flagTerm(name, flag), flagHelp(flag)])),
-  );
+  const flagRows = flags.map(([name, flag]) => [flagTerm(name, flag), flagHelp(flag)]);
+  lines.push("", "Flags:", ...aligned(flagRows));
   lines.push("", "Examples:", ...command.examples.map((example) => `  ${example}`));
   return lines.join("\n");
 }

@@ -8,28 +8,10 @@ export type Key =
   | { readonly kind: "press"; readonly name: KeyName };
 
 export type KeyName =
-  | "enter"
-  | "tab"
-  | "backspace"
-  | "delete"
-  | "left"
-  | "right"
-  | "up"
-  | "down"
-  | "home"
-  | "end"
-  | "word_left"
-  | "word_right"
-  | "delete_word_left"
-  | "delete_word_right"
-  | "delete_to_start"
-  | "delete_to_end"
-  | "insert_deleted"
-  | "clear_screen"
-  | "interrupt"
-  | "end_of_input";
+  | typeof CONTROL_KEYS[keyof typeof CONTROL_KEYS]
+  | typeof ESCAPE_KEYS[keyof typeof ESCAPE_KEYS];
 
-const CONTROL_KEYS: Readonly<Record<string, KeyName>> = {
+const CONTROL_KEYS = {
   "\x01": "home",
   "\x02": "left",
   "\x03": "interrupt",
@@ -48,10 +30,10 @@ const CONTROL_KEYS: Readonly<Record<string, KeyName>> = {
   "\x17": "delete_word_left",
   "\x19": "insert_deleted",
   "\x7f": "backspace",
-};
+} as const;
 
 /** What follows ESC. `1;5C` is Ctrl with an arrow, `1;3C` Alt with it. */
-const ESCAPE_KEYS: Readonly<Record<string, KeyName>> = {
+const ESCAPE_KEYS = {
   "[A": "up",
   "[B": "down",
   "[C": "right",
@@ -77,7 +59,7 @@ const ESCAPE_KEYS: Readonly<Record<string, KeyName>> = {
   "b": "word_left",
   "d": "delete_word_right",
   "\x7f": "delete_word_left",
-};
+} as const;
 
 // deno-lint-ignore no-control-regex
 const SEQUENCE = /^\x1b(\[[0-?]*[ -/]*[@-~]|O[ -~]|[^[O])/;
@@ -115,11 +97,10 @@ export class KeyDecoder {
       this.pending = this.pending.slice(text.length);
       return true;
     }
-    const name = CONTROL_KEYS[this.pending[0]];
+    keys.push(...pressed(CONTROL_KEYS, this.pending[0]));
     // CR LF is one Enter.
     const length = this.pending.startsWith("\r\n") ? 2 : 1;
     this.pending = this.pending.slice(length);
-    if (name !== undefined) keys.push({ kind: "press", name });
     return true;
   }
 
@@ -130,8 +111,7 @@ export class KeyDecoder {
       this.pending = this.pending.slice(LONGEST_SEQUENCE);
       return true;
     }
-    const name = ESCAPE_KEYS[match[1]];
-    if (name !== undefined) keys.push({ kind: "press", name });
+    keys.push(...pressed(ESCAPE_KEYS, match[1]));
     this.pending = this.pending.slice(match[0].length);
     return true;
   }
@@ -160,4 +140,9 @@ export class KeyDecoder {
     const mayBeEnd = mark >= 0 && PASTE_END.startsWith(this.pending.slice(mark));
     return mayBeEnd ? this.pending.slice(0, mark) : whole;
   }
+}
+
+/** The key that a table has for `sequence`, if any. */
+function pressed(table: Readonly<Record<string, KeyName>>, sequence: string): Key[] {
+  return sequence in table ? [{ kind: "press", name: table[sequence] }] : [];
 }

@@ -41,10 +41,13 @@ export class LineReader {
   async next(prompt: string): Promise<string | null> {
     await this.terminal.flush();
     this.prompt = prompt;
-    this.start();
+    this.terminal.setRaw(true);
+    this.typing = true;
+    this.terminal.writeError(BRACKETED_PASTE_ON);
+    this.draw();
     try {
       while (true) {
-        const key = this.waiting.shift() ?? await this.readKey();
+        const key = await this.readKey();
         if (key === null) return null;
         const action = this.editor.handle(key);
         if (action.kind === "submit") return action.line;
@@ -52,7 +55,9 @@ export class LineReader {
         this.show(action);
       }
     } finally {
-      this.stop();
+      this.typing = false;
+      this.terminal.writeError(`${BRACKETED_PASTE_OFF}\r\n`);
+      this.terminal.setRaw(false);
     }
   }
 
@@ -61,19 +66,6 @@ export class LineReader {
     if (!this.typing) return this.terminal.writeError(`${text}\n`);
     this.terminal.writeError(`\r\x1b[K${text.replaceAll("\n", "\r\n")}\r\n`);
     this.draw();
-  }
-
-  private start(): void {
-    this.terminal.setRaw(true);
-    this.typing = true;
-    this.terminal.writeError(BRACKETED_PASTE_ON);
-    this.draw();
-  }
-
-  private stop(): void {
-    this.typing = false;
-    this.terminal.writeError(`${BRACKETED_PASTE_OFF}\r\n`);
-    this.terminal.setRaw(false);
   }
 
   private async readKey(): Promise<Key | null> {

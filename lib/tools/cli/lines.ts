@@ -107,10 +107,8 @@ export async function* readTextLines(
       number += 1;
       const text = lineText(line);
       if (text === null) {
-        yield new TrilogError(
-          "malformed",
-          `Cannot read line ${number}: it is not UTF-8${binaryHint}`,
-        );
+        const message = `Cannot read line ${number}: it is not UTF-8${binaryHint}`;
+        yield new TrilogError("malformed", message);
       } else if (number > 1 || hasNewline(line)) yield text;
       // As one line, a comment at the beginning would hide all that follows.
       else yield* withNewlines(textOf(line)).replace(/\n$/, "").split("\n");
@@ -133,10 +131,8 @@ function lineText(line: Uint8Array): string | null {
 }
 
 function lineTooLong(number: number, maxBytes: number): TrilogError {
-  return new TrilogError(
-    "message_too_large",
-    `Cannot read line ${number}: it is longer than ${formatSize(maxBytes)}`,
-  );
+  const state = `it is longer than ${formatSize(maxBytes)}`;
+  return new TrilogError("message_too_large", `Cannot read line ${number}: ${state}`);
 }
 
 /** The end of what a program says: it may write without end. */

@@ -79,7 +79,11 @@ async function dispatch(words: readonly string[], options: ProgramOptions): Prom
   const [first, ...others] = words;
   if (first === "--version") return print(options.terminal, `trilog ${options.version}`);
   if (first === undefined || first === "--help" || first === "-h" || first === "help") {
-    return await showHelp(first === "help" ? others : [], options, first !== undefined);
+    if (first === "help" && others.length > 0) return await showHelpOf(others, options);
+    const text = programHelp(options.version, await loadAll(options.commands));
+    if (first !== undefined) return print(options.terminal, text);
+    printError(options.terminal, text);
+    return exitStatus.usage;
   }
   const top = await load(options.commands, first);
   const { command, path, words: rest } = resolveCommand(top, others);
@@ -95,23 +99,10 @@ async function dispatch(words: readonly string[], options: ProgramOptions): Prom
   return signal.aborted && interruption === "graceful" ? interruptedStatus(signal) : status;
 }
 
-async function showHelp(
-  words: readonly string[],
-  options: ProgramOptions,
-  asked: boolean,
-): Promise<number> {
-  if (words.length > 0) {
-    const { command, path } = resolveCommand(await load(options.commands, words[0]), [
-      ...words.slice(1),
-      "--help",
-    ]);
-    return print(options.terminal, commandHelp(command, path));
-  }
-  const loaded = await loadAll(options.commands);
-  const text = programHelp(options.version, loaded);
-  if (asked) return print(options.terminal, text);
-  printError(options.terminal, text);
-  return exitStatus.usage;
+async function showHelpOf([name, ...words]: string[], options: ProgramOptions): Promise<number> {
+  const top = await load(options.commands, name);
+  const { command, path } = resolveCommand(top, [...words, "--help"]);
+  return print(options.terminal, commandHelp(command, path));
 }
 
 /** Every command of a table, in its order. */
@@ -138,8 +129,7 @@ function reportError(terminal: Terminal, error: TrilogError, json: boolean): voi
   if (error instanceof OutputClosed) return;
   const { code, message, retryable, leader } = error;
   if (json) {
-    const shown = leader === undefined ? {} : { leader };
-    printError(terminal, JSON.stringify({ ok: false, code, message, retryable, ...shown }));
+    printError(terminal, JSON.stringify({ ok: false, code, message, retryable, leader }));
     return;
   }
   if (code === "internal" && error.cause instanceof Error && error.cause.stack !== undefined) {

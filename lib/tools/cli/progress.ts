@@ -1,21 +1,22 @@
-/** A progress line on a terminal's stderr, and a summary line at the end. */
+/** Progress on stderr: a count of messages with its summary, or the stage of what is waited for. */
 
-import type { Clock, Timer } from "../../base/clock.ts";
+import { unlessAborted } from "../../base/abort.ts";
+import { type Clock, sleep, type Timer } from "../../base/clock.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import type { Telling } from "./command.ts";
 import { printError, type Terminal } from "./terminal.ts";
 import { counted, groupedNumber, roundedDuration, roundedSize } from "./units.ts";
 import { clipped } from "./width.ts";
 
 const REDRAW_MS = 200;
+const POLL_MS = 300;
 const ERASE_LINE = "\r\x1b[K";
 
 export interface ProgressOptions {
   readonly terminal: Terminal;
   readonly clock: Clock;
-  /** What is counted and what is done to it: `message`, `sent`. */
-  readonly noun: string;
+  /** What is done to the messages, such as `sent`. */
   readonly verb: string;
-  /** How many there will be, where it is known. */
-  readonly total?: number;
   /** `--json`, or no wish for it: nothing is shown at all. */
   readonly silent?: boolean;
   /** Only the summary: a person types on the same terminal. */
@@ -33,7 +34,8 @@ const REPEAT_MS = 60_000;
 
 /** Counting costs two additions; drawing happens five times a second, on terminals only. */
 export class Progress {
-  private count = 0;
+  /** Messages so far. */
+  count = 0;
   private sizeBytes = 0;
   private readonly startedMs: number;
   private timer: Timer | null = null;
@@ -68,14 +70,12 @@ export class Progress {
   /** Takes the line away, for output that goes to the same terminal, until {@link show}. */
   hide(): void {
     this.hidden = true;
-    if (this.drawn) this.options.terminal.writeError(ERASE_LINE);
-    this.drawn = false;
+    this.erase();
   }
 
   /** Prints a line of its own in between. */
   note(line: string): void {
-    if (this.drawn) this.options.terminal.writeError(ERASE_LINE);
-    this.drawn = false;
+    this.erase();
     printError(this.options.terminal, line);
   }
 
@@ -94,35 +94,36 @@ export class Progress {
    * is none: its error says all.
    */
   async during<T>(work: () => Promise<T>): Promise<T> {
-    let failed = true;
-    try {
-      const result = await work();
-      failed = false;
-      return result;
-    } finally {
-      if (failed && this.count === 0) this.stop();
+    const result = await work().catch((thrown) => {
+      if (this.count === 0) this.stop();
       else this.finish();
-    }
+      throw thrown;
+    });
+    this.finish();
+    return result;
   }
 
   /** Stops drawing and prints the summary line. */
   finish(): void {
     this.stop();
-    const { terminal, clock, noun, verb, silent } = this.options;
+    const { terminal, clock, verb, silent } = this.options;
     if (silent) return;
     const elapsedMs = clock.monotonicMs() - this.startedMs;
     const rate = elapsedMs > 0 ? this.count / (elapsedMs / 1_000) : 0;
     const tail = this.remarked === "" ? "" : `, ${this.remarked}`;
     printError(
       terminal,
-      `${counted(this.count, noun)} ${verb} (${roundedSize(this.sizeBytes)}) in ` +
+      `${counted(this.count, "message")} ${verb} (${roundedSize(this.sizeBytes)}) in ` +
         `${roundedDuration(elapsedMs)}, ${groupedNumber(rate)}/s${tail}`,
     );
   }
 
   private stop(): void {
     this.timer?.cancel();
-    this.timer = null;
+    this.erase();
+  }
+
+  private erase(): void {
     if (this.drawn) this.options.terminal.writeError(ERASE_LINE);
     this.drawn = false;
   }
@@ -159,16 +160,45 @@ export class Progress {
 
   private draw(): void {
     if (this.hidden) return;
-    const { terminal, clock, noun, verb, total } = this.options;
+    const { terminal, clock, verb } = this.options;
     const nowMs = clock.monotonicMs();
     const trouble = this.troubleNow(nowMs);
     const rate = (this.count - this.shownCount) / Math.max(0.001, (nowMs - this.shownMs) / 1_000);
     this.shownCount = this.count;
     this.shownMs = nowMs;
-    const of = total === undefined ? "" : `${groupedNumber(this.count)} of `;
-    const line = `${of}${counted(total ?? this.count, noun)} ${verb}, ${groupedNumber(rate)}/s, ` +
+    const line = `${counted(this.count, "message")} ${verb}, ${groupedNumber(rate)}/s, ` +
       roundedSize(this.sizeBytes) + (trouble === null ? "" : `; ${trouble}`);
     terminal.writeError(ERASE_LINE + clipped(line, terminal.columns() - 1));
     this.drawn = true;
+  }
+}
+
+/**
+ * Looks until it is done, and shows each new `text`: on one line of a terminal, else line by line.
+ * Resolves with false where the signal ended the waiting.
+ */
+export async function waitUntilDone(
+  { terminal, signal }: Telling,
+  look: () => Promise<{ readonly text: string; readonly done: boolean }>,
+): Promise<boolean> {
+  let shown = "";
+  const erase = () => {
+    if (terminal.stderrIsTerminal && shown !== "") terminal.writeError(ERASE_LINE);
+  };
+  try {
+    while (!signal.aborted) {
+      const { text, done } = await look();
+      if (done) return true;
+      if (text !== shown) {
+        erase();
+        if (!terminal.stderrIsTerminal) printError(terminal, text);
+        else terminal.writeError(clipped(text, terminal.columns() - 1));
+        shown = text;
+      }
+      await unlessAborted(sleep(systemClock, POLL_MS), signal);
+    }
+    return false;
+  } finally {
+    erase();
   }
 }

@@ -6,11 +6,10 @@ import { join } from "node:path";
 import { hexOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { randomBytes } from "../../base/system_random.ts";
-import { readBytes } from "../cli/deno_text_file.ts";
-import { pemText } from "./pem.ts";
 import { refuseForeignDirectory, refuseReadable } from "./secrets.ts";
 import type { Invocation } from "../cli/command.ts";
 import { printLines } from "../cli/terminal.ts";
+import { readPem } from "./tls_files.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const DAY_MS = 24 * 3_600_000;
@@ -43,8 +42,8 @@ export async function openAuthority(directory: string): Promise<Authority> {
     throw new TrilogError("usage", `Cannot use authority: ${state}`);
   }
   refuseReadable(keyPath, "key");
-  const keyText = pemText(readBytes(keyPath), keyPath, "key");
-  const certificateText = pemText(readBytes(certificatePath), certificatePath, "certificate");
+  const keyText = readPem(keyPath, "key");
+  const certificateText = readPem(certificatePath, "certificate");
   try {
     const [key] = x509.PemConverter.decode(keyText);
     return {
@@ -52,11 +51,9 @@ export async function openAuthority(directory: string): Promise<Authority> {
       key: await crypto.subtle.importKey("pkcs8", key, ALGORITHM, false, ["sign"]),
     };
   } catch (thrown) {
-    const state =
-      "a key of P-256 in PKCS #8 and its certificate are needed; name an empty directory";
-    throw new TrilogError("usage", `Cannot use authority in ${directory}: ${state}`, {
-      cause: thrown,
-    });
+    const state = "a key of P-256 in PKCS #8 and its certificate are needed";
+    const message = `Cannot use authority in ${directory}: ${state}; name an empty directory`;
+    throw new TrilogError("usage", message, { cause: thrown });
   }
 }
 

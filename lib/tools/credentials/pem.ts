@@ -61,18 +61,15 @@ function noPem(bytes: Uint8Array, kind: PemKind, path: string): string {
   if (charactersOf(bytes.subarray(0, 4096)).trim() === "") return "it is empty";
   if (isUtf16(bytes)) return "it is UTF-16, and UTF-8 is needed";
   const form = derForm(bytes);
-  const command = form === null ? undefined : {
+  const label = kind === "key" ? "PRIVATE KEY" : "CERTIFICATE";
+  if (form === null) return `it has no PEM text, such as -----BEGIN ${label}-----`;
+  const command = {
     certificate: `x509 -inform der -in ${path}`,
     key: `pkey -inform der -in ${path}`,
     encrypted: `pkcs8 -inform der -in ${path}`,
     pkcs7: `pkcs7 -inform der -print_certs -in ${path}`,
     pkcs12: `pkcs12 -in ${path} ${kind === "key" ? "-nocerts -nodes" : "-nokeys"}`,
   }[form];
-  if (form === null || command === undefined) {
-    return `it has no PEM text, such as -----BEGIN ${
-      kind === "key" ? "PRIVATE KEY" : "CERTIFICATE"
-    }-----`;
-  }
   const name = { pkcs7: "PKCS #7", pkcs12: "PKCS #12" }[form as string] ?? "DER";
   return `it is ${name} and not PEM; ${convert(command, path)}`;
 }
@@ -84,9 +81,7 @@ function convert(command: string, path: string): string {
 const tag = { integer: 0x02, identifier: 0x06, sequence: 0x30 } as const;
 
 /** What a DER sequence is, by what it begins with; null where it is none. */
-function derForm(
-  bytes: Uint8Array,
-): "certificate" | "key" | "encrypted" | "pkcs7" | "pkcs12" | null {
+function derForm(bytes: Uint8Array): PemKind | "encrypted" | "pkcs7" | "pkcs12" | null {
   if (bytes[0] !== tag.sequence) return null;
   const at = contentOf(bytes, 0);
   if (bytes[at] === tag.identifier) return "pkcs7";

@@ -18,7 +18,7 @@ import {
 import type { securityFlags } from "../cli/common_flags.ts";
 import { stateFile } from "../cli/deno_history_file.ts";
 import type { FlagValues } from "../cli/flags.ts";
-import { systemState } from "../cli/system_errors.ts";
+import { attempt } from "../cli/system_errors.ts";
 import { exists, readTextFile } from "../cli/deno_text_file.ts";
 import type { Invocation } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
@@ -34,17 +34,11 @@ export interface SecretFlags extends Partial<FlagValues<typeof securityFlags>> {
   readonly insecure?: boolean;
 }
 
-/** What a server's process shares with the others of its cluster. */
-export interface ServerSecret {
-  readonly token: string;
-  readonly openToClients: boolean;
-}
-
 /**
  * The secret of a server: its token; or, on loopback, that of this user on this machine. Beyond
  * loopback `--insecure` alone means that there is none. Throws `usage`.
  */
-export function serverSecret(flags: SecretFlags, loopback: boolean): ServerSecret {
+export function serverSecret(flags: SecretFlags, loopback: boolean) {
   const token = readToken(flags);
   if (isClientToken(token)) {
     const state = "it is for clients; servers need the token that it was made from";
@@ -59,7 +53,7 @@ export function clientCredential(flags: SecretFlags): Credential {
   const { user, passwordFile } = flags;
   if (user !== undefined) {
     if (passwordFile === undefined) throw usage("--user needs --password-file");
-    return userCredential(user, readLine(passwordFile, "password", flags));
+    return userCredential(user, secretLine(readPrivate(passwordFile, "password", flags)));
   }
   if (passwordFile !== undefined) throw usage("--password-file needs --user");
   const token = readToken(flags);
@@ -76,8 +70,8 @@ export function readToken(flags: SecretFlags): string {
 }
 
 /** The password in a file for another system: its {@link secretLine} without blanks at the end. */
-export function readSecret(path: string, what: string, access: PrivateAccess): string {
-  return readLine(path, what, access).trimEnd();
+export function readSecret(path: string, what: string, access: SecretFlags): string {
+  return secretLine(readPrivate(path, what, access)).trimEnd();
 }
 
 /**
@@ -88,14 +82,8 @@ export function secretLine(text: string): string {
   return text.split(/\r?\n/).find((line) => line.trim() !== "") ?? "";
 }
 
-type PrivateAccess = { readonly insecure?: boolean };
-
-function readLine(path: string, what: string, access: PrivateAccess): string {
-  return secretLine(readPrivate(path, what, access));
-}
-
 /** A file's text; it must be for its owner's eyes only. */
-function readPrivate(path: string, what: string, { insecure }: PrivateAccess): string {
+function readPrivate(path: string, what: string, { insecure }: SecretFlags): string {
   const text = readTextFile(path, `${what} file ${path}`);
   if (insecure !== true) refuseReadable(path, what);
   if (text.trim() !== "") return text;
@@ -116,8 +104,8 @@ export function refuseReadable(path: string, what: string): void {
  */
 export function refuseForeignDirectory(
   path: string,
-  { insecure }: { readonly insecure?: boolean },
-  what: string = "data",
+  { insecure }: SecretFlags,
+  what = "data",
 ): void {
   if (insecure === true || !exists(path)) return;
   const { uid, mode } = Deno.statSync(path);
@@ -149,23 +137,20 @@ function madeSecret(): string {
   const directory = dirname(path);
   const secret = newSecret();
   const made = join(directory, `secret.${secret.slice(0, 16)}.tmp`);
-  try {
+  attempt("usage", `make secret file ${path}`, () => {
     Deno.mkdirSync(directory, { recursive: true, mode: 0o700 });
-    if (!exists(path)) {
-      Deno.writeTextFileSync(made, `${secret}\n`, { createNew: true, mode: 0o600 });
-      try {
-        syncFile(made);
-        // Unlike a rename, a link never replaces what another server has made meanwhile.
-        Deno.linkSync(made, path);
-      } catch (thrown) {
-        if (!(thrown instanceof Deno.errors.AlreadyExists)) throw thrown;
-      } finally {
-        Deno.removeSync(made);
-      }
+    if (exists(path)) return;
+    Deno.writeTextFileSync(made, `${secret}\n`, { createNew: true, mode: 0o600 });
+    try {
+      syncFile(made);
+      // Unlike a rename, a link never replaces what another server has made meanwhile.
+      Deno.linkSync(made, path);
+    } catch (thrown) {
+      if (!(thrown instanceof Deno.errors.AlreadyExists)) throw thrown;
+    } finally {
+      Deno.removeSync(made);
     }
-  } catch (thrown) {
-    throw new TrilogError("usage", `Cannot make secret file ${path}: ${systemState(thrown)}`);
-  }
+  });
   return readSecret(path, "secret", {});
 }
 

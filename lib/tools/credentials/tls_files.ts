@@ -77,6 +77,6 @@ function authoritiesOf({ tlsCa = SYSTEM }: TlsFlags): readonly string[] {
   return getCACertificates("system");
 }
 
-function readPem(path: string, kind: PemKind): string {
+export function readPem(path: string, kind: PemKind): string {
   return pemText(readBytes(path), path, kind);
 }

@@ -4,29 +4,42 @@ import { TrilogError } from "../../base/errors.ts";
 import { prepareBroker, startBroker } from "../../server/broker.ts";
 import { ClusterHttp } from "../../server/cluster_http.ts";
 import { starterEnded } from "../cli/children.ts";
-import type { Invocation } from "../cli/command.ts";
-import type { FlagValues } from "../cli/flags.ts";
+import type { Context } from "../cli/command.ts";
+import { nodeFlags } from "../cli/common_flags.ts";
 import { printError } from "../cli/terminal.ts";
-import { processOptions, type ServerFlags, sharesWithHttp } from "./deno_server_setup.ts";
+import { processOptions, sharesWithHttp } from "./deno_server_setup.ts";
 import {
-  type brokerFlags,
+  brokerFlags,
   brokerSettings,
-  type httpAddressFlags,
+  httpAddressFlags,
   httpSettings,
+  rackFlag,
 } from "./server_flags.ts";
 import { serve } from "./serving.ts";
 
 const STARTER_GONE = "Cannot go on: the server that started this broker has ended";
 
-interface OwnBrokerFlags
-  extends ServerFlags, FlagValues<typeof brokerFlags & typeof httpAddressFlags> {
-  readonly managers: readonly string[];
-  readonly rack: string | undefined;
-  readonly server: string | undefined;
-}
+export const brokerCommandFlags = {
+  id: { type: "name", required: true, help: "name of this broker, such as b1" },
+  listen: {
+    type: "address",
+    required: true,
+    help: "address for brokers and clients alike; port 0 picks one",
+  },
+  managers: { type: "addresses", required: true, help: "some managers of the cluster" },
+  data: { type: "path", required: true, help: "directory of this broker's own data" },
+  rack: rackFlag,
+  server: {
+    type: "name",
+    help: "another broker or server of this machine: no partition has a copy on both",
+  },
+  ...httpAddressFlags,
+  ...brokerFlags,
+  ...nodeFlags,
+} as const;
 
 export function runBroker(
-  { flags, terminal, signal }: Invocation<OwnBrokerFlags>,
+  { flags, terminal, signal }: Context<typeof brokerCommandFlags>,
 ): Promise<number> {
   const shares = sharesWithHttp(flags);
   const options = processOptions(flags, (line) => printError(terminal, line), shares);

@@ -23,7 +23,7 @@ export interface Server extends ChildSpec {
   readonly role: "manager" | "broker";
   readonly address: string;
   /** Of a manager's HTTP API. */
-  readonly http: string | null;
+  readonly http?: string;
 }
 
 export interface Plan {
@@ -45,44 +45,27 @@ export interface PlanFlags {
 export function planCluster(flags: PlanFlags, given: Readonly<Record<string, string>>): Plan {
   refuseForeignDirectory(flags.data, flags);
   Deno.mkdirSync(join(flags.data, "logs"), { recursive: true, mode: 0o700 });
-  const managers = named("m", flags.managers, flags.basePort);
-  const brokers = named("b", flags.brokers, flags.basePort + BROKERS_FROM);
-  const bootstrap = managers.map(({ address }) => address);
-  const peers = managers.map(({ id, address }) => `${id}=${address}`).join(",");
-  const server = (
-    role: Server["role"],
-    { id, address, http }: Named,
-    more: string[],
-  ): Server => {
-    const data = join(flags.data, id);
-    const words = [role, "--id", id, "--listen", address, "--data", data, ...more];
-    if (http !== undefined) words.push("--http", http);
-    const logFile = join(flags.data, "logs", `${id}.log`);
-    return { role, id, address, http: http ?? null, words, logFile };
+  const address = (offset: number) => `${HOST}:${flags.basePort + offset}`;
+  const bootstrap = upTo(flags.managers).map(address);
+  const peers = bootstrap.map((address, at) => `m${at + 1}=${address}`).join(",");
+  const server = (role: Server["role"], id: string, address: string, more: string[]) => {
+    const words = [role, "--id", id, "--listen", address, "--data", join(flags.data, id), ...more];
+    return { role, id, address, words, logFile: join(flags.data, "logs", `${id}.log`) };
   };
   const managerWords = passedOn(given, { ...managerFlags, ...sharedFlags });
+  const managers = upTo(flags.managers).map((number) => {
+    const http = address(HTTP_FROM + number);
+    const words = ["--peers", peers, ...managerWords, "--http", http];
+    return { ...server("manager", `m${number}`, address(number), words), http };
+  });
   const brokerWords = passedOn(given, { ...brokerFlags, ...sharedFlags });
-  return {
-    managers: managers.map((named, at) => {
-      const http = `${HOST}:${flags.basePort + HTTP_FROM + at + 1}`;
-      return server("manager", { ...named, http }, ["--peers", peers, ...managerWords]);
-    }),
-    brokers: brokers.map((named) =>
-      server("broker", named, ["--managers", bootstrap.join(","), ...brokerWords])
-    ),
-    bootstrap,
-  };
+  const brokers = upTo(flags.brokers).map((number) => {
+    const words = ["--managers", bootstrap.join(","), ...brokerWords];
+    return server("broker", `b${number}`, address(BROKERS_FROM + number), words);
+  });
+  return { managers, brokers, bootstrap };
 }
 
-interface Named {
-  readonly id: string;
-  readonly address: string;
-  readonly http?: string;
-}
-
-function named(prefix: string, count: number, port: number): Named[] {
-  return Array.from({ length: count }, (_, at) => ({
-    id: `${prefix}${at + 1}`,
-    address: `${HOST}:${port + at + 1}`,
-  }));
+function upTo(count: number): number[] {
+  return Array.from({ length: count }, (_, at) => at + 1);
 }

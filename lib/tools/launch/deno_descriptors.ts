@@ -1,5 +1,6 @@
 /** How many files and connections a server may have open, by the limit of its process. */
 
+import { displayText } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 
@@ -22,7 +23,13 @@ export interface DescriptorShares {
  * single file's shell part asks before it starts Deno, and a compiled program asks a shell.
  */
 export function descriptorLimit(): number {
-  for (const ask of [fromEnvironment, fromTable, fromShell]) {
+  const shell = () => new Deno.Command("sh", { args: ["-c", "ulimit -n"] }).outputSync().stdout;
+  const sources = [
+    () => parseNumber(Deno.env.get("TRILOG_OPEN_FILES") ?? ""),
+    () => parseLimit(Deno.readTextFileSync("/proc/self/limits")),
+    () => parseNumber(displayText(shell())),
+  ];
+  for (const ask of sources) {
     try {
       const limit = ask();
       if (limit !== null) return limit;
@@ -32,19 +39,6 @@ export function descriptorLimit(): number {
   }
   // The system does not say: what Deno raises the limit to on macOS is at least twice this.
   return 4_096;
-}
-
-function fromEnvironment(): number | null {
-  return parseNumber(Deno.env.get("TRILOG_OPEN_FILES") ?? "");
-}
-
-function fromTable(): number | null {
-  return parseLimit(Deno.readTextFileSync("/proc/self/limits"));
-}
-
-function fromShell(): number | null {
-  const { stdout } = new Deno.Command("sh", { args: ["-c", "ulimit -n"] }).outputSync();
-  return parseNumber(new TextDecoder().decode(stdout));
 }
 
 function parseNumber(text: string): number | null {
@@ -76,9 +70,5 @@ export function shareDescriptors(limit: number, withHttp: boolean): DescriptorSh
   // The runtime has files, timers and signals of its own.
   const left = limit - 48 - calls - files;
   const http = withHttp ? Math.min(Math.floor(left / 3), limits.httpConnections) : 0;
-  return {
-    files,
-    connections: Math.min(left - http, limits.connections),
-    httpConnections: http,
-  };
+  return { files, connections: Math.min(left - http, limits.connections), httpConnections: http };
 }

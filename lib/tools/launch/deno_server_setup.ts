@@ -45,15 +45,13 @@ export interface ServerOptions extends Omit<ProcessOptions, "onFatal"> {
 export function processOptions(
   flags: ServerFlags,
   writeLog: (line: string) => void,
-  shares: DescriptorShares = shareDescriptors(descriptorLimit(), false),
+  shares: DescriptorShares,
 ): ServerOptions {
-  refuseOpenDoor(flags.listen, flags);
+  refuseUnprotected(flags.listen, flags);
   refuseForeignDirectory(flags.data, flags);
   if (flags.electionTimeout < 2 * flags.raftHeartbeat) {
-    throw new TrilogError(
-      "usage",
-      "Cannot start: --election-timeout must be at least twice --raft-heartbeat",
-    );
+    const state = "--election-timeout must be at least twice --raft-heartbeat";
+    throw new TrilogError("usage", `Cannot start: ${state}`);
   }
   const logger = createLogger({
     level: flags.logLevel,
@@ -124,7 +122,7 @@ export function checkOwnPeer(program: string, flags: PeerFlags): void {
 export function sharesWithHttp(
   flags: Pick<ServerFlags, "tokenFile" | "insecure"> & { readonly http: string | undefined },
 ): DescriptorShares {
-  if (flags.http !== undefined) refuseOpenDoor(flags.http, flags);
+  if (flags.http !== undefined) refuseUnprotected(flags.http, flags);
   return shareDescriptors(descriptorLimit(), flags.http !== undefined);
 }
 
@@ -139,20 +137,17 @@ function reloadOnSignal(tls: ServerTls, logger: Logger): void {
 }
 
 /** Throws `usage` for an address that others can reach, without a token or leave for it. */
-function refuseOpenDoor(
+function refuseUnprotected(
   address: string,
   flags: Pick<ServerFlags, "tokenFile" | "insecure">,
 ): void {
   if (flags.insecure || flags.tokenFile !== undefined || isLoopback(address)) return;
-  throw new TrilogError(
-    "usage",
-    `Cannot listen on ${address}: it is open to others and there is no --token-file ` +
-      "(--insecure allows it)",
-  );
+  const state = "it is open to others and there is no --token-file (--insecure allows it)";
+  throw new TrilogError("usage", `Cannot listen on ${address}: ${state}`);
 }
 
 /** Whether only processes of this machine can reach `host:port`. */
-export function isLoopback(address: string): boolean {
+function isLoopback(address: string): boolean {
   const host = address.slice(0, address.lastIndexOf(":"));
   return host === "localhost" || host === "[::1]" || /^127\.\d+\.\d+\.\d+$/.test(host);
 }

@@ -44,14 +44,11 @@ export class LocalCluster {
     const timer = systemClock.after(REPORT_AFTER_MS, () => {
       report(`waiting: ${listed([...missing])} not listening yet`);
     });
-    try {
-      await Promise.all(servers.map(async (server) => {
-        await this.startOne(server);
-        missing.delete(server.id);
-      }));
-    } finally {
-      timer.cancel();
-    }
+    const started = servers.map(async (server) => {
+      await this.startOne(server);
+      missing.delete(server.id);
+    });
+    await Promise.all(started).finally(() => timer.cancel());
   }
 
   async stop(): Promise<void> {
@@ -64,8 +61,7 @@ export class LocalCluster {
     if (this.stopping) return;
     const child = new Child(server);
     this.children.set(server.id, child);
-    const listening = child.listening();
-    await listening;
+    await child.listening();
     void child.ended.then(({ code, signal }) => this.died(server, signal ?? `status ${code}`));
   }
 

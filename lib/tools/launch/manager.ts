@@ -4,30 +4,29 @@ import { resolve } from "node:path";
 import { Access } from "../../queue/access/access.ts";
 import { ClusterHttp } from "../../server/cluster_http.ts";
 import { startManager } from "../../server/manager.ts";
-import type { Invocation } from "../cli/command.ts";
-import type { FlagValues, Member } from "../cli/flags.ts";
+import type { Context } from "../cli/command.ts";
+import { nodeFlags } from "../cli/common_flags.ts";
 import { printError } from "../cli/terminal.ts";
-import {
-  checkOwnPeer,
-  processOptions,
-  type ServerFlags,
-  sharesWithHttp,
-} from "./deno_server_setup.ts";
-import {
-  type httpAddressFlags,
-  httpSettings,
-  type managerFlags,
-  managerSettings,
-} from "./server_flags.ts";
+import { checkOwnPeer, processOptions, sharesWithHttp } from "./deno_server_setup.ts";
+import { httpAddressFlags, httpSettings, managerFlags, managerSettings } from "./server_flags.ts";
 import { serve } from "./serving.ts";
 
-interface OwnManagerFlags
-  extends ServerFlags, FlagValues<typeof managerFlags & typeof httpAddressFlags> {
-  readonly peers: readonly Member[];
-}
+export const managerCommandFlags = {
+  id: { type: "name", required: true, help: "name of this manager, such as m1" },
+  listen: {
+    type: "address",
+    required: true,
+    help: "address for managers, brokers and clients alike; port 0 picks one",
+  },
+  peers: { type: "members", required: true, help: "every manager, this one included" },
+  data: { type: "path", required: true, help: "directory of this manager's own data" },
+  ...httpAddressFlags,
+  ...managerFlags,
+  ...nodeFlags,
+} as const;
 
 export function runManager(
-  { flags, terminal, signal }: Invocation<OwnManagerFlags>,
+  { flags, terminal, signal }: Context<typeof managerCommandFlags>,
 ): Promise<number> {
   checkOwnPeer("trilog manager", flags);
   const place = { directory: resolve(flags.data), http: flags.http ?? "" };

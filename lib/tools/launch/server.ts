@@ -9,18 +9,18 @@ import { prepareBroker } from "../../server/broker.ts";
 import { ClusterHttp } from "../../server/cluster_http.ts";
 import { checkPorts, Cores } from "../../server/deno_cores.ts";
 import { nameOfAddress, startServer } from "../../server/server.ts";
-import type { Invocation } from "../cli/command.ts";
+import type { Context } from "../cli/command.ts";
 import { nodeFlags } from "../cli/common_flags.ts";
-import { type FlagValues, passedOn } from "../cli/flags.ts";
+import { passedOn } from "../cli/flags.ts";
 import { printError } from "../cli/terminal.ts";
 import { refuseDataOf, SERVER_PARTS } from "../inspect/deno_data_directory.ts";
 import { processOptions, serverDisk, sharesWithHttp } from "./deno_server_setup.ts";
 import {
   brokerFlags,
   brokerSettings,
-  type httpAddressFlags,
+  httpAddressFlags,
   httpSettings,
-  type managerFlags,
+  managerFlags,
   managerSettings,
   rackFlag,
 } from "./server_flags.ts";
@@ -35,20 +35,35 @@ const { advertise: _, ...sharedFlags } = nodeFlags;
 /** Flags that are passed on to the brokers of the further cores. */
 const passedFlags = { ...brokerFlags, ...sharedFlags, rack: rackFlag } as const;
 
-interface OwnServerFlags extends
-  FlagValues<
-    typeof httpAddressFlags & typeof managerFlags & typeof brokerFlags & typeof nodeFlags
-  > {
-  readonly listen: string;
-  readonly join: readonly string[] | undefined;
-  readonly data: string;
-  readonly id: string | undefined;
-  readonly rack: string | undefined;
-  readonly cores: number;
-}
+export const serverCommandFlags = {
+  listen: {
+    type: "address",
+    default: "127.0.0.1:9001",
+    help: "address for servers and clients of every kind",
+  },
+  join: {
+    type: "addresses",
+    help: "other servers of the cluster; with this one among them, all found it together",
+  },
+  data: { type: "path", default: "./trilog-data", help: "directory of this server's own data" },
+  id: { type: "name", help: "name of this server (default: its first address)" },
+  rack: rackFlag,
+  cores: {
+    type: "integer",
+    min: 1,
+    max: 64,
+    default: "1",
+    help: "processes to share the load; each further one is a broker at a port 100 higher",
+  },
+  ...httpAddressFlags,
+  http: { type: "address", help: "one more address for HTTP alone (default: none)" },
+  ...managerFlags,
+  ...brokerFlags,
+  ...nodeFlags,
+} as const;
 
 export function runServer(
-  { flags, given, terminal, signal }: Invocation<OwnServerFlags>,
+  { flags, given, terminal, signal }: Context<typeof serverCommandFlags>,
 ): Promise<number> {
   const { listen, advertise, join = [], rack = "", cores: count } = flags;
   checkPorts(listen, count);
@@ -58,13 +73,12 @@ export function runServer(
   }
   refuseDataOf("trilog up", flags.data, ["m1"], SERVER_PARTS);
   const manager = managerSettings("trilog server", flags);
-  const data = {
-    manager: joinPath(flags.data, "manager"),
-    broker: joinPath(flags.data, "broker"),
-  };
+  const data = { manager: joinPath(flags.data, "manager"), broker: joinPath(flags.data, "broker") };
   const id = flags.id ?? storedName(data) ?? nameOfAddress(advertise ?? listen);
   const shares = sharesWithHttp({ ...flags, http: flags.http ?? listen });
-  const own = { ...flags, id, data: data.manager, advertise: advertise ?? boundTo(listen) };
+  // With port 0 the system picks the port, so the address is unknown before the bind.
+  const bound = listen.endsWith(":0") ? undefined : listen;
+  const own = { ...flags, id, data: data.manager, advertise: advertise ?? bound };
   const ofManager = Math.min(MANAGER_FILES, Math.floor(shares.files / 4));
   const { disk, syncTimes, ...options } = processOptions(
     own,
@@ -89,7 +103,7 @@ export function runServer(
       ...options,
       count,
       data: flags.data,
-      listen: listen.endsWith(":0") ? address : listen,
+      listen: bound ?? address,
       advertise: address,
       words: passedOn(given, passedFlags),
       managers: broker.queue.managers,
@@ -105,11 +119,6 @@ export function runServer(
       },
     };
   });
-}
-
-/** With port 0 the system picks the port, so the address is unknown before the bind. */
-function boundTo(listen: string): string | undefined {
-  return listen.endsWith(":0") ? undefined : listen;
 }
 
 /** The server's name as its data directories store it. */

@@ -7,13 +7,10 @@ import { systemClock } from "../../base/system_clock.ts";
 import { DenoDisk } from "../../consensus/storage/deno_disk.ts";
 import { LOCK_FILE } from "../../consensus/storage/layout.ts";
 import { ManagerChanges } from "../admin/managers.ts";
-import type { Invocation, Telling } from "../cli/command.ts";
-import type { FlagValues } from "../cli/flags.ts";
-import { tableLines } from "../cli/table.ts";
+import type { Context } from "../cli/command.ts";
+import { right, tableLines } from "../cli/table.ts";
 import { printError, printResult, type ResultOutput } from "../cli/terminal.ts";
 import { clientAccess } from "../credentials/caller.ts";
-import type { SecretFlags } from "../credentials/secrets.ts";
-import type { TlsFlags } from "../credentials/tls_files.ts";
 import {
   belongsToCluster,
   refuseDataOf,
@@ -21,20 +18,28 @@ import {
   SERVER_PARTS,
 } from "../inspect/deno_data_directory.ts";
 import { withManagers } from "../operations/managers_client.ts";
-import { type passedFlags, type Plan, planCluster, type Server } from "./deno_cluster_plan.ts";
+import { passedFlags, type Plan, planCluster } from "./deno_cluster_plan.ts";
 import { LocalCluster, whenReady } from "./local_cluster.ts";
 
-interface UpFlags extends FlagValues<typeof passedFlags> {
-  readonly data: string;
-  readonly managers: number;
-  readonly brokers: number;
-  readonly basePort: number;
-  readonly restart: boolean;
-}
+export const upFlags = {
+  data: { type: "path", default: "./trilog-data", help: "directory of all data and logs" },
+  managers: { type: "integer", min: 1, max: 9, default: "3", help: "how many managers" },
+  brokers: { type: "integer", min: 1, max: 90, default: "3", help: "how many brokers" },
+  basePort: {
+    type: "integer",
+    min: 1_024,
+    max: 65_000,
+    default: "9000",
+    help: "manager i listens on this + i, broker i on this + 100 + i",
+  },
+  restart: { type: "boolean", help: "start a server again when it dies" },
+  ...passedFlags,
+} as const;
 
 export async function runCluster(
-  { flags, given, json, terminal, signal }: Invocation<UpFlags>,
+  { flags, given, ...telling }: Context<typeof upFlags>,
 ): Promise<number> {
+  const { json, terminal, signal } = telling;
   const plan = planCluster(flags, given);
   const lock = new DenoDisk(flags.data).lock(LOCK_FILE);
   const cluster = new LocalCluster(terminal, flags.restart);
@@ -48,10 +53,16 @@ export async function runCluster(
     const ready = cluster.start([...plan.managers, ...plan.brokers], report)
       .catch(withOtherPorts)
       .then(() => whenReady(plan, clientAccess(flags), report, startedMs));
-    if (await aborted(signal, ready)) return 0;
-    if (!await addManagers(blank, plan, flags, { json, terminal, signal })) return 0;
-    await showReady(plan, cluster, { json, terminal });
-    await aborted(signal, new Promise(() => {}));
+    if (await unlessAborted(ready, signal) === null) return 0;
+    // Blank managers beside those of an earlier start are added.
+    const wanted = blank.map(({ id, address }) => ({ name: id, address }));
+    const areAdded = await withManagers(
+      { ...flags, bootstrap: plan.bootstrap },
+      (ask, _, managers) => new ManagerChanges(ask, managers, telling).addMissing(wanted),
+    );
+    if (!areAdded) return 0;
+    await showReady(plan, cluster, telling);
+    await unlessAborted(new Promise(() => {}), signal);
     return 0;
   } finally {
     await cluster.stop();
@@ -66,35 +77,14 @@ function withOtherPorts(thrown: unknown): never {
   throw new TrilogError(code, `${message}; --base-port takes other ports`, { cause: thrown });
 }
 
-/** Blank managers beside those of an earlier start are added; false where the signal came first. */
-async function addManagers(
-  blank: readonly Server[],
-  { bootstrap }: Plan,
-  flags: SecretFlags & TlsFlags,
-  telling: Telling,
-): Promise<boolean> {
-  const wanted = blank.map(({ id, address }) => ({ name: id, address }));
-  return await withManagers(
-    { ...flags, bootstrap },
-    (ask, _, managers) => new ManagerChanges(ask, managers, telling).addMissing(wanted),
-  );
-}
-
 async function showReady(plan: Plan, cluster: LocalCluster, output: ResultOutput): Promise<void> {
-  const processes = [...plan.managers, ...plan.brokers].map((server) => {
-    const { role, id, address, http } = server;
-    return { role, id, address, ...(http === null ? {} : { http }), pid: cluster.pidOf(id) };
-  });
+  const processes = [...plan.managers, ...plan.brokers]
+    .map(({ role, id, address, http }) => ({ role, id, address, http, pid: cluster.pidOf(id) }));
   const bootstrap = plan.bootstrap.join(",");
-  const rows = processes.map(({ role, id, address, http, pid }) => {
-    return [role, id, address, http ?? "", pid];
-  });
-  const titles = ["ROLE", "ID", "ADDRESS", "HTTP", { title: "PID", align: "right" }] as const;
+  const rows = processes.map((
+    { role, id, address, http = "", pid },
+  ) => [role, id, address, http, pid]);
+  const titles = ["ROLE", "ID", "ADDRESS", "HTTP", right("PID")];
   await printResult(output, { bootstrap, processes }, [...tableLines(titles, rows), "ready"]);
   await output.terminal.flush();
-}
-
-/** Waits for `work` or for the signal; true: the signal came first. */
-async function aborted(signal: AbortSignal, work: Promise<unknown>): Promise<boolean> {
-  return await unlessAborted(work.then(() => false), signal) ?? true;
 }

@@ -3,99 +3,107 @@
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { Client } from "../../queue/client/client.ts";
+import type { ConsumerOptions } from "../../queue/client/consumer_options.ts";
 import type { LogPosition } from "../../queue/client/group_offsets.ts";
+import type { MessageBatch } from "../../queue/client/message.ts";
 import type { Invocation, Words } from "../cli/command.ts";
-import type { QueueFlags } from "../cli/common_flags.ts";
-import { Progress } from "../cli/progress.ts";
-import { parsePosition } from "../operations/log_position.ts";
-import { lossLine } from "../operations/lost_messages.ts";
+import { followFlag, queueFlags } from "../cli/common_flags.ts";
+import type { FlagValues } from "../cli/flags.ts";
+import { workInGroup } from "../operations/group_loop.ts";
+import { requirePosition } from "../operations/log_position.ts";
 import { withClient } from "../operations/queue_client.ts";
-import { consumeInGroup, type GroupConsumption } from "./consume_group.ts";
+import { readingProgress } from "../operations/reading_progress.ts";
 import { consumeLast, consumePartitions } from "./consume_partitions.ts";
 import { type MessageForm, MessagePrinter } from "./message_printer.ts";
 import { parseTemplate } from "./message_template.ts";
+import { consumeIntoPipe } from "./unread_output.ts";
 
-interface ConsumeFlags extends QueueFlags {
-  readonly partition: number | undefined;
-  readonly from: string;
-  readonly last: number | undefined;
-  readonly group: string | undefined;
-  readonly sessionTimeout: number;
-  readonly instance: string | undefined;
-  readonly onBehind: "fail" | "earliest" | "latest";
-  readonly max: number | undefined;
-  readonly follow: boolean;
-  readonly withMetadata: boolean;
-  readonly format: string | undefined;
-}
+/** Longest wait for a cluster that does not answer. */
+const PATIENCE_MS = 30_000;
+/** Messages that `--last` keeps in memory at most. */
+const MOST_LAST = 100_000;
+
+export const consumeFlags = {
+  partition: { type: "integer", min: 0, help: "only this partition" },
+  from: {
+    type: "string",
+    default: "earliest",
+    placeholder: "POSITION",
+    help:
+      "earliest, latest, an offset, -N for N before the end, or a time such as 2026-11-21T08:00Z",
+  },
+  last: {
+    type: "integer",
+    min: 1,
+    max: MOST_LAST,
+    help: "the last N messages of all partitions together, by time",
+  },
+  group: { type: "name", help: "take part in this consumer group", completion: "group" },
+  sessionTimeout: {
+    type: "duration",
+    default: "10s",
+    help: "with --group: after this long without a heartbeat other members take over",
+  },
+  instance: {
+    type: "name",
+    help: "with --group and --follow: started again under this name it gets its partitions back",
+  },
+  onBehind: {
+    type: "choice",
+    choices: ["fail", "earliest", "latest"],
+    default: "fail",
+    help: "what to do where retention dropped the next message",
+    former: { name: "onOutOfRange", words: { error: "fail" } },
+  },
+  max: { type: "integer", min: 1, help: "stop after this many messages" },
+  follow: followFlag,
+  withMetadata: { type: "boolean", help: "print partition, offset, time and key as well" },
+  format: { type: "string", placeholder: "TEMPLATE", help: "print by a template; see above" },
+  ...queueFlags,
+} as const;
+
+type ConsumeFlags = FlagValues<typeof consumeFlags>;
 
 export function consumeTopic(
-  { flags, given, args, json, terminal, signal }: Invocation<ConsumeFlags, Words<"topic">>,
+  { flags, given, args: { topic }, ...telling }: Invocation<ConsumeFlags, Words<"topic">>,
 ): Promise<number> {
+  const { json, terminal, signal } = telling;
+  const { group, follow, onBehind, last, max = Infinity } = flags;
   refuseContradictions(flags, given, json);
   const form = formOf(flags, json);
-  const position = startPosition(flags.from);
+  const position = requirePosition("start at", flags.from);
   return withClient(flags, async (client) => {
-    let waiting: string | null = null;
-    const progress = new Progress({
-      terminal,
-      clock: systemClock,
-      noun: "message",
-      verb: "consumed",
-      silent: json,
-      trouble: () => client.trouble ?? waiting,
-      ...(flags.follow ? { idle: `there are no new messages of ${args.topic} yet` } : {}),
-    });
-    const max = flags.max ?? Infinity;
-    const printer = new MessagePrinter({ terminal, topic: args.topic, form, max, progress });
+    const reading = { topics: [topic], follow, verb: "consumed" };
+    const { progress, onLoss, onWaiting } = readingProgress(client, reading, telling);
+    const printer = new MessagePrinter({ terminal, topic, form, max, progress });
     // With --max the reader of a pipe gets what it wants, and nothing else is taken.
-    const isCareless = flags.group !== undefined && flags.max === undefined;
+    const isCareless = group !== undefined && flags.max === undefined;
     if (isCareless && terminal.stdoutIsPipe && !json) progress.note(PIPE_HINT);
-    await progress.during(async () => {
-      try {
-        await consume(client, args.topic, position, flags, {
-          printer,
-          terminal,
-          signal,
-          onWaiting: (state) => waiting = state,
-          onLoss: (loss) => progress.note(lossLine(loss, json)),
-        });
-      } finally {
-        await printer.finish();
+    const consume = async () => {
+      if (group !== undefined) {
+        const options = { ...memberOptions(flags, position), onLoss };
+        const room = () => printer.room;
+        const loop = { topics: [topic], group, follow, options, signal, room, onWaiting };
+        if (terminal.stdoutIsPipe) return await consumeIntoPipe(client, loop, printer);
+        // What waits in a buffer would be committed and lost if this process were killed.
+        const work = async ({ partition, messages }: MessageBatch) =>
+          void await printer.printOut(partition, messages);
+        return await workInGroup(client, { ...loop, work });
       }
-    });
+      const partitions = await chosenPartitions(client, topic, flags.partition);
+      const count = () => client.partitionCount(topic);
+      const added = flags.partition === undefined ? { added: { clock: systemClock, count } } : {};
+      const fixed = { topic, partitions, position, onBehind, follow, printer, signal, onLoss };
+      if (last !== undefined) await consumeLast(client, last, { ...fixed, ...added });
+      else await consumePartitions(client, { ...fixed, ...added });
+    };
+    await progress.during(() => consume().finally(() => printer.finish()));
     return 0;
   }, { signal });
 }
 
 const PIPE_HINT = "with --group all that the pipe takes counts as done, also where its reader " +
   "stops early: take N messages with --max N, or finish each by itself with trilog work";
-
-type Output = Pick<GroupConsumption, "printer" | "terminal" | "signal" | "onWaiting" | "onLoss">;
-
-async function consume(
-  client: Client,
-  topic: string,
-  position: LogPosition,
-  flags: ConsumeFlags,
-  output: Output,
-): Promise<void> {
-  const { follow, group, instance, last, onBehind } = flags;
-  const { printer, signal, onLoss } = output;
-  if (group !== undefined) {
-    const from = groupPosition(position);
-    const sessionTimeoutMs = flags.sessionTimeout;
-    const settings = { group, from, onBehind, sessionTimeoutMs, instance, follow };
-    return await consumeInGroup(client, topic, { ...settings, ...output });
-  }
-  const partitions = await chosenPartitions(client, topic, flags.partition);
-  const count = () => client.partitionCount(topic);
-  const added = flags.partition === undefined ? { added: { clock: systemClock, count } } : {};
-  const fixed = { topic, partitions, position, onBehind, follow, printer, signal, onLoss };
-  const consumption = { ...fixed, ...added };
-  if (last !== undefined) await consumeLast(client, last, consumption);
-  else await consumePartitions(client, consumption);
-}
 
 function refuseContradictions(
   { group, instance, follow, last, partition, withMetadata, format }: ConsumeFlags,
@@ -125,22 +133,20 @@ function formOf({ format, withMetadata }: ConsumeFlags, json: boolean): MessageF
   return json ? "json" : withMetadata ? "metadata" : "value";
 }
 
-function startPosition(text: string): LogPosition {
-  const position = parsePosition(text);
-  if (position !== null) return position;
-  throw new TrilogError(
-    "usage",
-    `Cannot start at ${JSON.stringify(text)}: expected earliest, latest, an offset, -N or a time`,
-  );
-}
-
 /** A group has positions of its own; `--from` only says where a new group begins. */
-function groupPosition(position: LogPosition): "earliest" | "latest" {
-  if (position.kind === "earliest" || position.kind === "latest") return position.kind;
-  throw new TrilogError(
-    "usage",
-    "Cannot consume in a group: --from is earliest or latest; see trilog group reset",
-  );
+function memberOptions(flags: ConsumeFlags, { kind: from }: LogPosition): ConsumerOptions {
+  if (from !== "earliest" && from !== "latest") {
+    const state = "--from is earliest or latest; see trilog group reset";
+    throw new TrilogError("usage", `Cannot consume in a group: ${state}`);
+  }
+  return {
+    from,
+    onBehind: flags.onBehind,
+    sessionTimeoutMs: flags.sessionTimeout,
+    name: "trilog-consume",
+    ...(flags.instance === undefined ? {} : { instanceId: flags.instance }),
+    patienceMs: flags.follow ? Infinity : PATIENCE_MS,
+  };
 }
 
 async function chosenPartitions(

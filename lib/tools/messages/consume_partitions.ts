@@ -43,14 +43,10 @@ const LOOK_MS = 500;
  * Prints the partitions side by side: each until the end there was at the start, or without an end
  * with `follow`; until enough was printed, or until the signal.
  */
-export async function consumePartitions(queue: Queue, options: Consumption): Promise<void> {
-  await consumeAll(queue, options, () => options.position);
-}
-
-async function consumeAll(
+export async function consumePartitions(
   queue: Queue,
   options: Consumption,
-  positionIn: (partition: number) => LogPosition,
+  positionIn: (partition: number) => LogPosition = () => options.position,
 ): Promise<void> {
   const { partitions, follow, added } = options;
   const reading = partitions.map((one) => consumePartition(queue, one, positionIn(one), options));
@@ -72,11 +68,8 @@ async function consumeAdded(
     const present = count() ?? known;
     for (; known < present; known += 1) {
       const position = { kind: "offset", offset: 0 } as const;
-      reading.push(
-        consumePartition(queue, known, position, options).catch((thrown) => {
-          failure ??= thrown;
-        }),
-      );
+      const read = consumePartition(queue, known, position, options);
+      reading.push(read.catch((thrown) => void (failure ??= thrown)));
     }
     await new Changes(clock).wait(() => false, LOOK_MS, signal);
     if (failure !== null) throw failure;
@@ -110,7 +103,8 @@ export async function consumeLast(
     if (printer.full || signal.aborted) return;
     await printer.print(partition, [record]);
   }
-  if (follow) await consumeAll(queue, options, (at) => ({ kind: "offset", offset: ends.get(at)! }));
+  if (!follow) return;
+  await consumePartitions(queue, options, (at) => ({ kind: "offset", offset: ends.get(at)! }));
 }
 
 async function consumePartition(
@@ -220,11 +214,7 @@ function copied(record: BatchRecord): BatchRecord {
 }
 
 /** The last `count` of two sequences merged by time; neither is reordered in itself. */
-function lastOfBoth(
-  left: readonly Placed[],
-  right: readonly Placed[],
-  count: number,
-): readonly Placed[] {
+function lastOfBoth(left: readonly Placed[], right: readonly Placed[], count: number): Placed[] {
   const merged: Placed[] = [];
   let [atLeft, atRight] = [left.length - 1, right.length - 1];
   while (merged.length < count && (atLeft >= 0 || atRight >= 0)) {

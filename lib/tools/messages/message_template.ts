@@ -33,11 +33,13 @@ const PART = /%(.)|\\x([0-9a-fA-F]{2})|\\(.)|[^%\\]+|./gsu;
 
 /** How messages look by this template; throws `usage` where it cannot be read. */
 export function parseTemplate(template: string): Render {
-  const parts: Render[] = [];
-  for (const [whole, field, byte, escape] of template.matchAll(PART)) {
-    if (field !== undefined) parts.push(fieldOf(field));
-    else parts.push(constant(byte, escape, whole));
-  }
+  const parts = Array.from(template.matchAll(PART), ([whole, field, byte, escape]): Render => {
+    if (field !== undefined) return fieldOf(field);
+    const bytes = byte !== undefined
+      ? Uint8Array.of(parseInt(byte, 16))
+      : utf8(escape !== undefined ? escaped(escape) : literal(whole));
+    return () => bytes;
+  });
   return (topic, partition, record) =>
     concatBytes(parts.map((part) => part(topic, partition, record)));
 }
@@ -46,17 +48,6 @@ function fieldOf(letter: string): Render {
   if (Object.hasOwn(FIELDS, letter)) return FIELDS[letter];
   const known = Object.keys(FIELDS).map((name) => `%${name}`).join(" ");
   throw invalid(`%${letter} means nothing; there are ${known}`);
-}
-
-function constant(
-  byte: string | undefined,
-  escape: string | undefined,
-  whole: string,
-): Render {
-  const bytes = byte !== undefined
-    ? Uint8Array.of(parseInt(byte, 16))
-    : utf8(escape !== undefined ? escaped(escape) : literal(whole));
-  return () => bytes;
 }
 
 function escaped(letter: string): string {

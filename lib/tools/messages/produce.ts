@@ -8,12 +8,13 @@ import { limits } from "../../base/limits.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { noticingUtf16, textChunks } from "../../base/text_encoding.ts";
 import { readTime } from "../../base/times.ts";
-import type { Compression } from "../../queue/batch/compression.ts";
+import { compressions } from "../../queue/batch/compression.ts";
 import type { OutgoingHeader } from "../../queue/client/outgoing.ts";
 import type { Producer } from "../../queue/client/producer.ts";
 import type { DeliveryCallback } from "../../queue/client/producer_options.ts";
 import type { Invocation, Words } from "../cli/command.ts";
-import type { QueueFlags } from "../cli/common_flags.ts";
+import { queueFlags } from "../cli/common_flags.ts";
+import type { FlagValues } from "../cli/flags.ts";
 import { readLineBatches } from "../cli/lines.ts";
 import { Progress } from "../cli/progress.ts";
 import { printError, type Terminal } from "../cli/terminal.ts";
@@ -35,21 +36,57 @@ const MOST_JSON_BYTES = 2 * limits.recordBytes;
 /** After a failure the messages that are under way get this long, in milliseconds. */
 const LAST_ANSWERS_MS = 5_000;
 
-interface ProduceFlags extends QueueFlags {
-  readonly partition: number | undefined;
-  readonly input: "lines" | "json";
-  readonly keySeparator: string | undefined;
-  readonly header: readonly string[];
-  readonly delay: number | undefined;
-  readonly at: string | undefined;
-  readonly ttl: number | undefined;
-  readonly linger: number;
-  readonly batchSize: number;
-  readonly compression: Compression;
-  readonly timeout: number;
-  readonly receipts: string | undefined;
-  readonly acks: "quorum" | "leader";
-}
+export const produceFlags = {
+  partition: { type: "integer", min: 0, help: "send all to this partition" },
+  input: {
+    type: "choice",
+    choices: ["lines", "json"],
+    default: "lines",
+    help: "whether a line is a value, or a message in JSON",
+  },
+  keySeparator: {
+    type: "string",
+    help: "the key is the part of a line before this text; '\\t' is a tab",
+  },
+  header: {
+    type: "texts",
+    placeholder: "NAME=VALUE",
+    help: "a header of every message; may be given many times",
+  },
+  delay: { type: "duration", help: "work groups get the messages so much later" },
+  at: { type: "string", help: "they get them at this time, such as 2027-01-31T08:00" },
+  ttl: {
+    type: "duration",
+    help: "they pass messages over that are older, from when they are due",
+  },
+  linger: { type: "duration", default: "5ms", help: "longest wait for a fuller batch" },
+  batchSize: { type: "size", default: "64KiB", help: "bytes of a full batch" },
+  compression: {
+    type: "choice",
+    choices: compressions,
+    default: "none",
+    help: "how batches are compressed",
+  },
+  timeout: {
+    type: "duration",
+    default: "30s",
+    help: "a message that is not acknowledged after this long fails",
+  },
+  receipts: {
+    type: "path",
+    placeholder: "FILE",
+    help: "append what was acknowledged to this file, for `verify --receipts`",
+  },
+  acks: {
+    type: "choice",
+    choices: ["quorum", "leader"],
+    default: "quorum",
+    help: "leader: acknowledged before it is durable, and may be lost",
+  },
+  ...queueFlags,
+} as const;
+
+type ProduceFlags = FlagValues<typeof produceFlags>;
 
 export function produceLines(
   { flags, args, json, terminal, signal }: Invocation<ProduceFlags, Words<"topic">>,
@@ -71,7 +108,6 @@ export function produceLines(
     const progress = new Progress({
       terminal,
       clock: systemClock,
-      noun: "message",
       verb: "produced",
       silent: json,
       summaryOnly: terminal.stdinIsTerminal,
@@ -85,12 +121,9 @@ export function produceLines(
       ? limits.messageBytes
       : limits.recordBytes;
     await progress.during(async () => {
-      try {
-        const batches = readLineBatches(inputOf(flags, terminal), lineBytes);
-        await sendAll(batches, args.topic, toMessage, deliveries, signal);
-      } finally {
-        await deliveries.finish();
-      }
+      const batches = readLineBatches(inputOf(flags, terminal), lineBytes);
+      await deliveries.sendAll(batches, args.topic, toMessage, signal)
+        .finally(() => deliveries.finish());
       if (flags.keySeparator !== undefined && !json) deliveries.noteKeyless(terminal);
       deliveries.throwFailure();
     });
@@ -99,10 +132,7 @@ export function produceLines(
 }
 
 /** JSON and keys are text; other lines keep all their bytes. */
-function inputOf(
-  { input, keySeparator }: ProduceFlags,
-  terminal: Terminal,
-): AsyncIterable<Uint8Array> {
+function inputOf({ input, keySeparator }: ProduceFlags, terminal: Terminal) {
   if (input === "json" || keySeparator !== undefined) return textChunks(terminal.stdin);
   return noticingUtf16(terminal.stdin, () => {
     const state = "standard input looks like UTF-16; messages are its bytes, lines are not found";
@@ -130,23 +160,6 @@ function dueOf({ delay: delayMs, at, ttl: ttlMs }: ProduceFlags): Due {
   throw new TrilogError("usage", `Cannot use --at ${at}: the time ${time.fault}`);
 }
 
-/** Until the lines end, a message fails or the signal is aborted. */
-async function sendAll(
-  batches: AsyncGenerator<Uint8Array[], void, void>,
-  topic: string,
-  toMessage: MessageReader,
-  deliveries: Deliveries,
-  signal: AbortSignal,
-): Promise<void> {
-  const ending = AbortSignal.any([signal, deliveries.failed]);
-  for (;;) {
-    const next = await unlessAborted(batches.next(), ending);
-    if (next === null || next.done) return;
-    for (const line of next.value) deliveries.send(topic, line, toMessage);
-    await unlessAborted(deliveries.ready(), ending);
-  }
-}
-
 /** Sends messages and counts them as they are acknowledged; keeps the first failure. */
 class Deliveries {
   private readonly ended = new AbortController();
@@ -170,12 +183,24 @@ class Deliveries {
       : new ReceiptFile(receipts, (thrown) => this.fail(toTrilogError(thrown)));
   }
 
-  /** Aborts when a message has failed, or the output. */
-  get failed(): AbortSignal {
-    return this.ended.signal;
+  /** Until the lines end, a message or the output fails, or the signal is aborted. */
+  async sendAll(
+    batches: AsyncGenerator<Uint8Array[], void, void>,
+    topic: string,
+    toMessage: MessageReader,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const ending = AbortSignal.any([signal, this.ended.signal]);
+    for (;;) {
+      const next = await unlessAborted(batches.next(), ending);
+      if (next === null || next.done) return;
+      for (const line of next.value) this.send(topic, line, toMessage);
+      // Until there is room for more.
+      await unlessAborted(this.producer.ready().then(() => this.writing), ending);
+    }
   }
 
-  send(topic: string, line: Uint8Array, toMessage: MessageReader): void {
+  private send(topic: string, line: Uint8Array, toMessage: MessageReader): void {
     if (this.failure !== null) return;
     this.lines += 1;
     try {
@@ -194,12 +219,6 @@ class Deliveries {
       const { code, message: text } = toTrilogError(thrown);
       this.fail(new TrilogError(code, `${text} (line ${this.lines})`, { cause: thrown }));
     }
-  }
-
-  /** Resolves when there is room for more. */
-  async ready(): Promise<void> {
-    await this.producer.ready();
-    await this.writing;
   }
 
   /** Waits for the answers of what is under way. */

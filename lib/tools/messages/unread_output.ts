@@ -5,10 +5,22 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
+import { every } from "../../base/periodic.ts";
+import { systemClock } from "../../base/system_clock.ts";
+import type { Client } from "../../queue/client/client.ts";
+import type { Consumer } from "../../queue/client/consumer.ts";
+import type { Message, MessageBatch } from "../../queue/client/message.ts";
+import { type GroupLoop, workInGroup } from "../operations/group_loop.ts";
+import type { MessagePrinter } from "./message_printer.ts";
 
 /** What a pipe holds; and with it the buffer of the program that reads it. */
 const PIPE_BYTES = 64 * 1024;
 export const HELD_BYTES = PIPE_BYTES + 8 * 1024;
+/** How often it is looked what the reader of a pipe has had, and what it had is committed. */
+const LOOK_MS = 400;
+/** So much goes into a pipe at once, and into a full one: what it has not taken whole is unread. */
+const PIECE_BYTES = 32 * 1024;
+const SMALL_PIECE_BYTES = 4 * 1024;
 
 interface Place {
   readonly topic: string;
@@ -81,5 +93,50 @@ export class UnreadOutput {
     const count = this.places.findIndex(({ end }) => end > readBytes);
     const read = this.places.splice(0, count < 0 ? this.places.length : count);
     for (const { topic, partition, next } of read) this.done(topic, partition, next);
+  }
+}
+
+/** Prints as {@link workInGroup} says, into a pipe; commits what its reader must have had. */
+export async function consumeIntoPipe(
+  client: Client,
+  loop: Omit<GroupLoop, "work">,
+  printer: MessagePrinter,
+): Promise<void> {
+  const { signal } = loop;
+  let member: Consumer | null = null;
+  const output = new UnreadOutput(systemClock, (...place) => member?.settle(...place));
+  const looks = every(systemClock, LOOK_MS, () => output.look());
+  const work = async ({ topic, partition, messages }: MessageBatch, consumer: Consumer) => {
+    member = consumer;
+    const most = () => output.isFull ? SMALL_PIECE_BYTES : PIECE_BYTES;
+    for (const piece of piecesOf(messages, most)) {
+      if (signal.aborted) return;
+      const next = piece[piece.length - 1].offset + 1;
+      await output.add({ topic, partition, next }, () => printer.printOut(partition, piece));
+    }
+  };
+  // With a signal the reader may end as well: what a full pipe holds is lost then.
+  const onEnd = () => void (signal.aborted && output.isFull || output.end());
+  const options = { ...loop.options, doneBy: "settle", autoCommitMs: LOOK_MS } as const;
+  try {
+    await workInGroup(client, { ...loop, options, work, onEnd });
+  } finally {
+    looks.cancel();
+  }
+}
+
+/** Parts that follow each other; `most`: bytes that the next one may have, unless it is one message. */
+function* piecesOf(
+  messages: readonly Message[],
+  most: () => number,
+): Generator<readonly Message[]> {
+  let first = 0;
+  let sizeBytes = 0;
+  for (const [at, { key, value }] of messages.entries()) {
+    sizeBytes += (key?.length ?? 0) + (value?.length ?? 0) + 1;
+    if (sizeBytes < most() && at < messages.length - 1) continue;
+    yield messages.slice(first, at + 1);
+    first = at + 1;
+    sizeBytes = 0;
   }
 }

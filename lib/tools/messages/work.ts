@@ -3,30 +3,48 @@
 import { TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
 import { systemClock } from "../../base/system_clock.ts";
-import type { Client } from "../../queue/client/client.ts";
 import type { WorkOptions } from "../../queue/client/work_options.ts";
+import type { Worker } from "../../queue/client/worker.ts";
 import type { Invocation, Words } from "../cli/command.ts";
-import type { QueueFlags } from "../cli/common_flags.ts";
+import { queueFlags } from "../cli/common_flags.ts";
+import type { FlagValues } from "../cli/flags.ts";
 import { printError } from "../cli/terminal.ts";
 import { counted, parseDuration } from "../cli/units.ts";
 import { withClient } from "../operations/queue_client.ts";
-import { type Fate, handle, type Handling } from "./job_handling.ts";
+import { type Fate, handle, type Handling } from "./deno_job_handling.ts";
 
 const IDLE_LOOK_MS = 100;
 
-interface WorkFlags extends QueueFlags {
-  readonly group: string;
-  readonly parallel: number;
-  readonly batch: number;
-  readonly retries: number | undefined;
-  readonly backoff: string | undefined;
-  readonly deadLetters: string | undefined;
-  readonly rejectStatus: number | undefined;
-  readonly ordered: boolean;
-  readonly lease: number | undefined;
-  readonly max: number | undefined;
-  readonly idle: number | undefined;
-}
+export const workFlags = {
+  group: { type: "name", required: true, help: "workers of a group share its jobs" },
+  parallel: { type: "integer", min: 1, max: 1_024, default: "1", help: "commands at a time" },
+  batch: {
+    type: "integer",
+    min: 1,
+    max: 10_000,
+    default: "1",
+    help: "hand up to N jobs to a command, a line each; they share its exit status",
+  },
+  retries: { type: "integer", min: 0, help: "tries after the first; a new group has 12" },
+  backoff: {
+    type: "string",
+    placeholder: "TIME..TIME",
+    help: "pause before the first retry, and the longest; a new group has 1s..10m",
+  },
+  deadLetters: {
+    type: "name",
+    help: "existing topic that gets copies of jobs that are given up",
+    completion: "topic",
+  },
+  rejectStatus: { type: "integer", min: 1, max: 255, help: "exit status that gives a job up" },
+  ordered: { type: "boolean", help: "jobs of a key one after the other, in order" },
+  lease: { type: "duration", help: "silence after which others get a worker's jobs; 30s" },
+  max: { type: "integer", min: 1, help: "stop after this many jobs" },
+  idle: { type: "duration", help: "stop when there was no job for so long" },
+  ...queueFlags,
+} as const;
+
+type WorkFlags = FlagValues<typeof workFlags>;
 
 export function workOnTopic(
   { flags, args: { topic }, words, json, terminal, signal }: Invocation<WorkFlags, Words<"topic">>,
@@ -44,7 +62,7 @@ export function workOnTopic(
       lines: flags.batch > 1,
       remark: (text: string) => printError(terminal, text),
     };
-    const counts = await workAll(client, topic, options, flags, handling, signal);
+    const counts = await workAll(client.work(topic, options), flags, handling, signal);
     if (json) await terminal.print(JSON.stringify(counts));
     else printError(terminal, summaryOf(counts));
     return signal.aborted ? 130 : 0;
@@ -62,11 +80,9 @@ function workOptions(flags: WorkFlags): WorkOptions {
     leaseMs: lease,
     ordered: ordered || undefined,
   };
-  const named = Object.fromEntries(
-    Object.entries(given).filter(([, value]) => value !== undefined),
-  );
+  const named = Object.entries(given).filter(([, value]) => value !== undefined);
   const prefetch = Math.min(Math.max(parallel * batch * 2, 16), max ?? Infinity);
-  return { group, name: "trilog-work", prefetch, ...named };
+  return { group, name: "trilog-work", prefetch, ...Object.fromEntries(named) };
 }
 
 function backoffOf(text: string): [first: number, longest: number] {
@@ -81,15 +97,12 @@ function backoffOf(text: string): [first: number, longest: number] {
 type Counts = Record<Fate, number>;
 
 async function workAll(
-  client: Client,
-  topic: string,
-  options: WorkOptions,
+  worker: Worker,
   { parallel, batch, max = Infinity, idle }: WorkFlags,
   handling: Handling,
   signal: AbortSignal,
 ): Promise<Counts> {
   const counts: Counts = { done: 0, failed: 0, "put back": 0, "given up": 0 };
-  const worker = client.work(topic, options);
   signal.addEventListener("abort", () => void worker.stop(), { once: true });
   let begun = 0;
   let underWay = 0;

@@ -4,10 +4,9 @@ import { unlessAborted } from "../../base/abort.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { readBatchHeader } from "../../queue/batch/batch_header.ts";
-import type { Telling } from "../cli/command.ts";
 import { Progress } from "../cli/progress.ts";
 import { counted } from "../cli/units.ts";
-import { printResult, type ResultOutput, type Terminal } from "../cli/terminal.ts";
+import { printResult, type ResultOutput } from "../cli/terminal.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { groupPositions } from "../../queue/client/group_offsets.ts";
 import { PartitionReads } from "../../queue/client/partition_reads.ts";
@@ -18,41 +17,38 @@ import {
   type TopicMetadata,
   userDirectoryMethod,
 } from "../../queue/protocol/mod.ts";
-import { BackupWriter } from "./backup_file.ts";
+import type { Invocation, Words } from "../cli/command.ts";
+import type { QueueFlags } from "../cli/common_flags.ts";
+import { exitStatus } from "../cli/program.ts";
+import { BackupWriter, type Part } from "./backup_file.ts";
 import { managerAsker, optionsByTopic } from "./managers_client.ts";
+import { withClient } from "./queue_client.ts";
 
 const REQUEST_MS = 10_000;
 const FETCH_MS = 30_000;
 const FETCH_BYTES = 1024 * 1024;
 
-/** Resolves with false where the signal ended it: no file is left then. */
-export async function backUpTo(
-  file: string,
-  client: Client,
-  { overwrite, withData }: { readonly overwrite: boolean; readonly withData: boolean },
-  { terminal, json, signal }: Telling,
-): Promise<boolean> {
-  const writer = new BackupWriter(file, overwrite);
-  const progress = newProgress(terminal, json || !withData, "backed up");
-  try {
-    const counts = await progress.during(() =>
-      unlessAborted(backUp(client, writer, progress, withData), signal)
-    );
-    if (counts === null) writer.abandon();
-    else await report({ terminal, json }, "backed up", { file, ...counts });
-    return counts !== null;
-  } catch (thrown) {
-    writer.abandon();
-    throw thrown;
-  }
+type BackupFlags = QueueFlags & { readonly overwrite: boolean; readonly withData: boolean };
+
+/** Where the signal ends it, no file is left. */
+export function backUpTo(
+  { flags, args: { file }, signal, ...output }: Invocation<BackupFlags, Words<"file">>,
+): Promise<number> {
+  return withClient(flags, async (client) => {
+    const writer = new BackupWriter(file, flags.overwrite);
+    const { terminal, json } = output;
+    const silent = json || !flags.withData;
+    const progress = new Progress({ terminal, clock: systemClock, verb: "backed up", silent });
+    const counts = await progress
+      .during(() => unlessAborted(backUp(client, writer, progress, flags.withData), signal))
+      .finally(() => writer.abandon());
+    if (counts === null) return exitStatus.interrupted;
+    await report(output, "backed up", { file, ...counts });
+    return exitStatus.done;
+  });
 }
 
-async function backUp(
-  client: Client,
-  writer: BackupWriter,
-  progress: Progress,
-  withData: boolean,
-): Promise<{ readonly topics: number; readonly messages: number }> {
+async function backUp(client: Client, writer: BackupWriter, progress: Progress, withData: boolean) {
   // Before the data: a group's offset is never beyond what is backed up of a partition.
   const positions = withData ? await allPositions(client) : [];
   const works = await allWork(client);
@@ -65,20 +61,11 @@ async function backUp(
     withData,
     brokers: brokers.map(({ id }) => id),
   });
-  let messages = 0;
-  const count = (added: number) => {
-    messages += added;
-  };
   for (const topic of topics) {
     const { name, settings, partitions: { length: partitions } } = topic;
-    writer.add({
-      kind: "topic",
-      topic: name,
-      partitions,
-      ...settings,
-      options: options.get(name) ?? null,
-    });
-    if (withData) await copyTopic(client, writer, progress, topic, count);
+    const own = options.get(name) ?? null;
+    writer.add({ kind: "topic", topic: name, partitions, ...settings, options: own });
+    if (withData) await copyTopic(client, writer, progress, topic);
   }
   const copied = new Set(topics.map(({ name }) => name));
   for (const position of positions) {
@@ -93,14 +80,10 @@ async function backUp(
   const request = { knownVersion: 0, maxWaitMs: 0 };
   const { users } = await client.managers.request(userDirectoryMethod, request, REQUEST_MS);
   for (const user of users ?? []) writer.add({ kind: "user", user });
-  const counts = { topics: topics.length, messages };
+  const counts = { topics: topics.length, messages: progress.count };
   writer.add({ kind: "end", ...counts });
   writer.finish();
   return counts;
-}
-
-export function newProgress(terminal: Terminal, silent: boolean, verb: string): Progress {
-  return new Progress({ terminal, clock: systemClock, noun: "message", verb, silent });
 }
 
 export async function report(
@@ -120,12 +103,7 @@ async function allWork(client: Client): Promise<SavedWork[]> {
   return found.filter((work) => work !== null);
 }
 
-export interface Position {
-  readonly group: string;
-  readonly topic: string;
-  readonly partition: number;
-  readonly offset: number;
-}
+export type Position = Omit<Extract<Part, { kind: "position" }>, "kind">;
 
 /** Offsets that consumer groups have committed. */
 export async function allPositions(client: Client): Promise<Position[]> {
@@ -157,35 +135,30 @@ async function positionsOf(client: Client, group: string): Promise<Position[]> {
 }
 
 /**
- * Copies what the partitions of a topic hold now; `count` gets the numbers of messages. One that
- * is deleted meanwhile stays in the backup as far as it was copied: others do not depend on it.
+ * Copies what the partitions of a topic hold now. One that is deleted meanwhile stays in the backup
+ * as far as it was copied: others do not depend on it.
  */
 export async function copyTopic(
-  client: PartitionSource,
+  client: Client,
   writer: Pick<BackupWriter, "add">,
   progress: Pick<Progress, "add">,
   { name, partitions }: Pick<TopicMetadata, "name" | "partitions">,
-  count: (messages: number) => void,
 ): Promise<void> {
   try {
     for (const { partition } of partitions) {
-      await copyPartition(client, writer, progress, name, partition, count);
+      await copyPartition(client, writer, progress, name, partition);
     }
   } catch (thrown) {
     if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
   }
 }
 
-/** What a backup needs of a client. */
-type PartitionSource = Pick<Client, "offset" | "partitionRequest">;
-
 async function copyPartition(
-  client: PartitionSource,
+  client: Client,
   writer: Pick<BackupWriter, "add">,
   progress: Pick<Progress, "add">,
   topic: string,
   partition: number,
-  countMessages: (messages: number) => void,
 ): Promise<void> {
   const endOffset = await client.offset(topic, partition, "latest");
   const startOffset = await client.offset(topic, partition, "earliest");
@@ -202,7 +175,6 @@ async function copyPartition(
       const { baseOffset, offsets, count } = readBatchHeader(bytes);
       writer.add({ kind: "batch", topic, partition, bytes });
       progress.add(count, bytes.length);
-      countMessages(count);
       next = baseOffset + offsets;
     }
   }
@@ -210,10 +182,7 @@ async function copyPartition(
 }
 
 /** Stored batches from `offset` on; null where retention has just dropped them. */
-async function fetchFrom(
-  reads: PartitionReads,
-  offset: number,
-): Promise<readonly Uint8Array[] | null> {
+async function fetchFrom(reads: PartitionReads, offset: number) {
   try {
     return (await reads.fetch(offset, FETCH_BYTES, { isolation: "linearizable" })).batches;
   } catch (thrown) {

@@ -25,12 +25,14 @@ import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { topicOptions } from "../../queue/protocol/topic_options.ts";
 import { userRecord } from "../../queue/protocol/users.ts";
 import { HOMES_SINCE, savedLane, workSettings } from "../../queue/protocol/work.ts";
+import { unlessMissing } from "../cli/deno_text_file.ts";
 import { attempt } from "../cli/system_errors.ts";
 
 const MAGIC = utf8("trilogBK");
 const PREAMBLE_BYTES = 12;
 const PART_HEADER_BYTES = 8;
 const READ_BYTES = 1024 * 1024;
+const UNDER_WAY = "another backup to this file is under way";
 
 /** Fields of each kind of part, in the order in which they are stored. */
 const shapes = {
@@ -87,8 +89,6 @@ export class BackupWriter {
   private readonly file: Deno.FsFile;
   private readonly temporary: string;
   private level = FIRST_LEVEL;
-  /** Bytes written. */
-  sizeBytes = PREAMBLE_BYTES;
 
   constructor(private readonly path: string, private readonly overwrite: boolean) {
     this.refuseExisting();
@@ -96,7 +96,7 @@ export class BackupWriter {
     this.file = onFile(`write ${path}`, () => {
       // One that is there may be a file or a link of another user, to whom the verifiers would go.
       this.refuseUnderWay();
-      removeIfThere(this.temporary);
+      unlessMissing(() => Deno.removeSync(this.temporary));
       return Deno.openSync(this.temporary, { write: true, createNew: true, mode: 0o600 });
     });
     lock(this.file);
@@ -119,7 +119,6 @@ export class BackupWriter {
     viewOf(header).setUint32(4, crc32(payload), true);
     this.writeAll(header);
     this.writeAll(payload);
-    this.sizeBytes += header.length + payload.length;
   }
 
   finish(): void {
@@ -128,7 +127,7 @@ export class BackupWriter {
       this.writeAll(this.preamble());
       this.file.syncSync();
       this.refuseExisting();
-      if (!this.isInPlace()) throw this.underWay();
+      if (!this.isInPlace()) throw this.refusal(UNDER_WAY);
       Deno.renameSync(this.temporary, this.path);
       this.close();
     });
@@ -139,7 +138,7 @@ export class BackupWriter {
     if (!this.isOpen) return;
     const isInPlace = this.isInPlace();
     this.close();
-    if (isInPlace) removeIfThere(this.temporary);
+    if (isInPlace) unlessMissing(() => Deno.removeSync(this.temporary));
   }
 
   /**
@@ -147,12 +146,8 @@ export class BackupWriter {
    * backup may have taken the name: its unfinished file must not get the final one.
    */
   private isInPlace(): boolean {
-    try {
-      return Deno.statSync(this.temporary).ino === this.file.statSync().ino;
-    } catch (thrown) {
-      if (thrown instanceof Deno.errors.NotFound) return false;
-      throw thrown;
-    }
+    return unlessMissing(() => Deno.statSync(this.temporary).ino === this.file.statSync().ino) ??
+      false;
   }
 
   private close(): void {
@@ -162,23 +157,17 @@ export class BackupWriter {
 
   private refuseExisting(): void {
     if (this.overwrite || !existsSync(this.path)) return;
-    throw new TrilogError(
-      "file_exists",
-      `Cannot write ${this.path}: there is a file of that name; --overwrite replaces it`,
-    );
+    throw this.refusal("there is a file of that name; --overwrite replaces it");
   }
 
   /** Two backups that write to one file would leave half of one under its name. */
   private refuseUnderWay(): void {
     if (!statSync(this.temporary, { throwIfNoEntry: false })?.isFile()) return;
-    const file = Deno.openSync(this.temporary);
-    const isFree = lock(file);
-    file.close();
-    if (!isFree) throw this.underWay();
+    using file = Deno.openSync(this.temporary);
+    if (!lock(file)) throw this.refusal(UNDER_WAY);
   }
 
-  private underWay(): TrilogError {
-    const state = "another backup to this file is under way";
+  private refusal(state: string): TrilogError {
     return new TrilogError("file_exists", `Cannot write ${this.path}: ${state}`);
   }
 
@@ -191,29 +180,21 @@ export class BackupWriter {
 
 /** The level that a cluster needs to take a backup; throws `corrupt` where it is none. */
 export function levelOfBackup(path: string): number {
-  const file = onFile(`read ${path}`, () => Deno.openSync(path));
-  try {
-    return new Source(path, file).level();
-  } finally {
-    file.close();
-  }
+  using file = onFile(`read ${path}`, () => Deno.openSync(path));
+  return new Source(path, file).level();
 }
 
 /** The parts of a backup, checked; throws `corrupt` for a file that is not whole. */
 export function* readBackup(path: string): Generator<Part, void, undefined> {
-  const file = onFile(`read ${path}`, () => Deno.openSync(path));
-  try {
-    const source = new Source(path, file);
-    source.level();
-    for (let ended = false; !ended;) {
-      const part = source.part();
-      ended = part.kind === "end";
-      yield part;
-    }
-    if (source.take(1) !== null) corrupt(path, "bytes follow its end");
-  } finally {
-    file.close();
+  using file = onFile(`read ${path}`, () => Deno.openSync(path));
+  const source = new Source(path, file);
+  source.level();
+  for (let ended = false; !ended;) {
+    const part = source.part();
+    ended = part.kind === "end";
+    yield part;
   }
+  if (source.take(1) !== null) corrupt(path, "bytes follow its end");
 }
 
 class Source {
@@ -239,17 +220,14 @@ class Source {
     if (length > limits.peerFrameBytes) corrupt(this.path, "a part is too long");
     const payload = this.take(length) ?? corrupt(this.path, "its end is missing");
     if (crc32(payload) !== crc) corrupt(this.path, "a part fails its checksum");
-    const [kind, ...fields] = this.unpacked(payload);
+    const packed = unpack(payload);
+    if (!Array.isArray(packed)) corrupt(this.path, "a part is no list of fields");
+    const [kind, ...fields] = packed;
     if (typeof kind !== "string" || !Object.hasOwn(shapes, kind)) {
       return corrupt(this.path, "a part is of an unknown kind");
     }
     const shape = shapes[kind as Kind] as t.Codec<object>;
     return { kind, ...shape.decode(fields, kind) } as Part;
-  }
-
-  private unpacked(payload: Uint8Array): readonly Packable[] {
-    const packed = unpack(payload);
-    return Array.isArray(packed) ? packed : corrupt(this.path, "a part is no list of fields");
   }
 
   /** The next bytes; null where there are not so many. */
@@ -266,7 +244,7 @@ class Source {
   }
 }
 
-function corrupt(path: string, state: string): never {
+export function corrupt(path: string, state: string): never {
   throw new TrilogError("corrupt", `Cannot read backup ${path}: ${state}`);
 }
 
@@ -277,14 +255,6 @@ function lock(file: Deno.FsFile): boolean {
   } catch {
     // Some network file systems have no locks.
     return true;
-  }
-}
-
-function removeIfThere(path: string): void {
-  try {
-    Deno.removeSync(path);
-  } catch (thrown) {
-    if (!(thrown instanceof Deno.errors.NotFound)) throw thrown;
   }
 }
 

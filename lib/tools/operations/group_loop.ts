@@ -9,7 +9,6 @@ import type { Client } from "../../queue/client/client.ts";
 import type { Consumer } from "../../queue/client/consumer.ts";
 import type { ConsumerOptions } from "../../queue/client/consumer_options.ts";
 import type { MessageBatch } from "../../queue/client/message.ts";
-import { refuseDeleted } from "./queue_client.ts";
 
 /** How often it is looked for what a member waits. */
 const LOOK_MS = 1_000;
@@ -69,12 +68,15 @@ export async function workInGroup(client: Client, loop: GroupLoop): Promise<void
   }
 }
 
-async function newConsumer(
-  client: Client,
-  { topics, group, follow, options }: GroupLoop,
-): Promise<Consumer> {
+async function newConsumer(client: Client, loop: GroupLoop): Promise<Consumer> {
+  const { topics, group, follow, options } = loop;
   if (follow) return client.consumer(group, topics, options);
-  const ends = await endOffsets(client, topics);
+  const ends = new Map<string, readonly number[]>();
+  for (const topic of topics) {
+    const { partitions } = await client.topic(topic);
+    const offsets = partitions.map(({ partition }) => client.offset(topic, partition, "latest"));
+    ends.set(topic, await Promise.all(offsets));
+  }
   const until = (topic: string, partition: number) => ends.get(topic)?.[partition] ?? 0;
   return client.consumer(group, topics, { ...options, until });
 }
@@ -97,15 +99,12 @@ async function missingTopic(client: Client, topics: readonly string[]): Promise<
   return null;
 }
 
-async function endOffsets(
-  client: Client,
-  topics: readonly string[],
-): Promise<Map<string, readonly number[]>> {
-  const ends = new Map<string, readonly number[]>();
-  for (const topic of topics) {
-    const { partitions } = await client.topic(topic);
-    const offsets = partitions.map(({ partition }) => client.offset(topic, partition, "latest"));
-    ends.set(topic, await Promise.all(offsets));
-  }
-  return ends;
+/**
+ * Throws `no_such_topic` where one of the topics is gone: a consumer with an end also ends when its
+ * topics are deleted, before it has had all messages.
+ */
+async function refuseDeleted(client: Client, topics: readonly string[]): Promise<void> {
+  // Without news from the managers the topics count as there.
+  await client.refresh().catch(() => {});
+  for (const topic of topics) await client.topic(topic);
 }

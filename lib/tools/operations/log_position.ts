@@ -1,7 +1,8 @@
-/** Places in a partition, as a person writes them. */
+/** Partitions and places in them, as a person writes them. */
 
 import { TrilogError } from "../../base/errors.ts";
 import { readTime } from "../../base/times.ts";
+import type { TopicPartition } from "../../queue/client/consumer_options.ts";
 import type { LogPosition } from "../../queue/client/group_offsets.ts";
 import { ungrouped } from "../cli/units.ts";
 
@@ -19,4 +20,24 @@ export function parsePosition(text: string): LogPosition | null {
   const time = readTime(text);
   if ("timeMs" in time) return { kind: "time", timeMs: time.timeMs };
   throw new TrilogError("usage", `Cannot use time: ${time.fault}`);
+}
+
+/** The same as {@link parsePosition}, but throws `Cannot <act> TEXT` for anything else. */
+export function requirePosition(act: string, text: string): LogPosition {
+  const position = parsePosition(text);
+  if (position !== null) return position;
+  const state = "expected earliest, latest, an offset, -N or a time";
+  throw new TrilogError("usage", `Cannot ${act} ${JSON.stringify(text)}: ${state}`);
+}
+
+/** `TOPIC/PARTITION` as typed; throws `usage`. */
+export function parsePartition(text: string): TopicPartition {
+  const match = /^([^/]+)\/(\d{1,9})$/.exec(text);
+  if (match !== null) return { topic: match[1], partition: Number(match[2]) };
+  const state = "expected TOPIC/PARTITION, such as logs/0";
+  throw new TrilogError("usage", `Cannot use ${JSON.stringify(text)}: ${state}`);
+}
+
+export function nameOf({ topic, partition }: TopicPartition): string {
+  return `${topic}/${partition}`;
 }

@@ -1,12 +1,21 @@
 /** How commands ask the managers, without a look at the rest of the cluster. */
 
-import { toTrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { REQUEST_MS } from "../../queue/client/client.ts";
 import { Managers } from "../../queue/client/managers.ts";
 import { askMethod } from "../../queue/protocol/calls.ts";
-import { type Method, type TopicOption, topicOptionsMethod } from "../../queue/protocol/mod.ts";
+import {
+  type ClusterStatus,
+  clusterStatusMethod,
+  createConfiguredTopicMethod,
+  createTopicMethod,
+  type Method,
+  type TopicOption,
+  topicOptionsMethod,
+  type TopicSettings,
+} from "../../queue/protocol/mod.ts";
 import type { AskServer } from "../explain/reading.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import {
@@ -87,6 +96,32 @@ export function managersCommand<
         async (...given) => await run(context as never, ...given) ?? exitStatus.done,
       ),
   });
+}
+
+export function presentStatus(ask: Ask): Promise<ClusterStatus> {
+  return ask(clusterStatusMethod, { consistency: "linearizable" });
+}
+
+/** `options`: settings beside retention; null: none, which a cluster of the first level takes. */
+export async function makeTopic(
+  ask: Ask,
+  name: string,
+  partitions: number,
+  settings: TopicSettings = { retentionBytes: 0, retentionMs: 0 },
+  options: readonly TopicOption[] | null = null,
+): Promise<void> {
+  const request = { requestId: newRequestId(), name, partitions, settings };
+  if (options === null) await ask(createTopicMethod, request);
+  else await ask(createConfiguredTopicMethod, { ...request, options });
+}
+
+/** Servers of the first releases do not know the question for the level, nor a second level. */
+export function ofFirstReleases(thrown: unknown): never {
+  const { code, message } = toTrilogError(thrown);
+  const isUnknown = code === "unknown_method" || code === "invalid_argument";
+  if (!isUnknown || message.includes("it is a broker")) throw thrown;
+  const state = "the leader takes part up to level 1 only: replace it by a newer trilog first";
+  throw new TrilogError("unsupported_version", `Cannot read the level: ${state}`);
 }
 
 /** Settings beside retention; a cluster of the first level has none. */

@@ -1,7 +1,6 @@
 /** Copies topics to a Kafka cluster, and goes on where it stopped: for `trilog mirror`. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { listed } from "../../base/listed.ts";
 import { isValidName } from "../../base/limits.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
@@ -11,67 +10,57 @@ import type { Message, MessageBatch } from "../../queue/client/message.ts";
 import { RemoteCluster } from "../../queue/kafka/remote/cluster.ts";
 import type { RemoteUser } from "../../queue/kafka/remote/login.ts";
 import { RemoteProducer } from "../../queue/kafka/remote/producer.ts";
-import type { Telling } from "../cli/command.ts";
-import type { queueFlags } from "../cli/common_flags.ts";
+import type { Invocation, Telling } from "../cli/command.ts";
+import { followFlag, queueFlags } from "../cli/common_flags.ts";
 import type { FlagValues } from "../cli/flags.ts";
-import { Progress } from "../cli/progress.ts";
+import { exitStatus } from "../cli/program.ts";
 import { workInGroup } from "./group_loop.ts";
-import { lossLine } from "./lost_messages.ts";
 import { readSecret } from "../credentials/secrets.ts";
 import { withClient } from "./queue_client.ts";
 import { clientSockets } from "../credentials/tls_files.ts";
+import { readingProgress } from "./reading_progress.ts";
 
-/** Where the copies go, and how to be let in there. */
-export interface TargetAccess {
-  /** Some of its brokers. */
-  readonly to: readonly string[];
-  /** See `TlsFlags`. */
-  readonly toTlsCa?: string | undefined;
-  readonly toUser?: string | undefined;
-  readonly toPasswordFile?: string | undefined;
-}
+export const mirrorFlags = {
+  to: { type: "addresses", required: true, help: "some brokers of the target" },
+  toTlsCa: {
+    type: "path",
+    help: "connect to the target by TLS; this authority signed its certificates (or: system)",
+  },
+  toUser: { type: "string", help: "user to log in to the target as, by SCRAM" },
+  toPasswordFile: { type: "path", help: "file with that user's password" },
+  group: { type: "name", help: "the consumer group that keeps the position" },
+  follow: followFlag,
+  timeout: {
+    type: "duration",
+    default: "30s",
+    help: "a message that the target does not take for this long ends the command",
+  },
+  ...queueFlags,
+} as const;
 
-export interface MirrorOptions extends TargetAccess, FlagValues<typeof queueFlags> {
-  readonly topics: readonly string[];
-  /** The consumer group that keeps the position; undefined: one for each target. */
-  readonly group?: string | undefined;
-  readonly follow: boolean;
-  /** A message that the target does not take for this long ends it. */
-  readonly timeout: number;
-}
+type MirrorFlags = FlagValues<typeof mirrorFlags>;
 
 /** Copies until the end that there was at the start, or with `follow` until the signal. */
-export function mirror(options: MirrorOptions, telling: Telling): Promise<void> {
-  const { signal } = telling;
-  if (options.topics.length === 0) {
-    throw new TrilogError("usage", "Cannot mirror: name the topics to copy");
-  }
-  const target = newTarget(options);
-  return withClient(options, async (client) => {
-    try {
-      await copyTopics(client, target, options, telling);
-    } finally {
-      target.close();
-    }
-  }, { signal });
+export async function mirror(
+  { flags, args, ...telling }: Invocation<MirrorFlags, { readonly topic: readonly string[] }>,
+): Promise<number> {
+  const { topic: topics } = args;
+  if (topics.length === 0) throw new TrilogError("usage", "Cannot mirror: name the topics to copy");
+  const target = newTarget(flags);
+  const copy = (client: Client) => copyTopics(client, target, { ...flags, topics }, telling);
+  await withClient(flags, copy, { signal: telling.signal }).finally(() => target.close());
+  return exitStatus.done;
 }
 
 async function copyTopics(
   client: Client,
   target: RemoteCluster,
-  { topics, follow, timeout, group }: MirrorOptions,
-  { terminal, json, signal }: Telling,
+  { topics, follow, timeout, group }: MirrorFlags & { readonly topics: readonly string[] },
+  telling: Telling,
 ): Promise<void> {
-  let waiting: string | null = null;
-  const progress = new Progress({
-    terminal,
-    clock: systemClock,
-    noun: "message",
-    verb: "copied",
-    silent: json,
-    trouble: () => client.trouble ?? waiting,
-    ...(follow ? { idle: `there are no new messages of ${listed(topics)} yet` } : {}),
-  });
+  const { terminal, json, signal } = telling;
+  const reading = { topics, follow, verb: "copied" };
+  const { progress, onLoss, onWaiting } = readingProgress(client, reading, telling);
   const producer = new RemoteProducer(target, systemClock, timeout);
   const copy = async ({ topic, partition, messages }: MessageBatch) => {
     // The source's topic may have gained partitions since.
@@ -81,7 +70,9 @@ async function copyTopics(
     for (const part of partsOf(messages)) {
       await producer.send(topic, partition, part.builder, part.compression);
     }
-    progress.add(messages.length, sizeOf(messages));
+    for (const { key, value } of messages) {
+      progress.add(1, (key?.length ?? 0) + (value?.length ?? 0));
+    }
     if (!json) return;
     const place = { topic, partition, offset: messages[0].offset };
     await terminal.print(JSON.stringify({ ...place, messages: messages.length }));
@@ -96,16 +87,16 @@ async function copyTopics(
       topics,
       group: group ?? groupFor(target),
       follow,
-      options: { name: "trilog-mirror", onLoss: (loss) => progress.note(lossLine(loss, json)) },
+      options: { name: "trilog-mirror", onLoss },
       signal,
       room: () => Infinity,
       work: copy,
-      onWaiting: (state) => waiting = state,
+      onWaiting,
     });
   });
 }
 
-function newTarget(flags: TargetAccess): RemoteCluster {
+function newTarget(flags: MirrorFlags): RemoteCluster {
   return new RemoteCluster({
     bootstrap: flags.to,
     clock: systemClock,
@@ -126,7 +117,7 @@ async function refuseItself(client: Client, target: RemoteCluster): Promise<void
 }
 
 /** The user of the target; null without `--to-user`. */
-function targetUser({ toUser, toPasswordFile }: TargetAccess): RemoteUser | null {
+function targetUser({ toUser, toPasswordFile }: MirrorFlags): RemoteUser | null {
   if (toUser === undefined && toPasswordFile === undefined) return null;
   if (toUser !== undefined && toPasswordFile !== undefined) {
     return { name: toUser, password: readSecret(toPasswordFile, "password", {}) };
@@ -160,11 +151,4 @@ const MOST_BATCH_BYTES = 900_000;
 function groupFor({ id }: RemoteCluster): string {
   const group = `mirror-${id ?? "target"}`;
   return isValidName(group) ? group : "mirror-target";
-}
-
-function sizeOf(messages: readonly Message[]): number {
-  return messages.reduce(
-    (sum, { key, value }) => sum + (key?.length ?? 0) + (value?.length ?? 0),
-    0,
-  );
 }

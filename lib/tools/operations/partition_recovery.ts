@@ -4,13 +4,11 @@ import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import type { TopicPartition } from "../../queue/client/consumer_options.ts";
-import type { Telling } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
 import { printError, printResult } from "../cli/terminal.ts";
 import { groupedNumber } from "../cli/units.ts";
 import {
   type ClusterStatus,
-  clusterStatusMethod,
   nextEpochOffset,
   type PartitionStatus,
   recoverPartitionMethod,
@@ -18,25 +16,38 @@ import {
 import { bestOf, canElect, membersOf } from "../../queue/metadata/survivors.ts";
 import { type NamedSurvivor, readStuck, survivorsOf } from "../explain/stuck.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
-import { type Ask, newRequestId, serverAsker } from "./managers_client.ts";
-import { waitUntilDone } from "../cli/progress_line.ts";
+import type { Invocation } from "../cli/command.ts";
+import type { QueueFlags } from "../cli/common_flags.ts";
+import {
+  type Ask,
+  newRequestId,
+  presentStatus,
+  serverAsker,
+  withManagers,
+} from "./managers_client.ts";
+import { waitUntilDone } from "../cli/progress.ts";
+import { nameOf, parsePartition } from "./log_position.ts";
 
 const SURVEY_MS = 3_000;
 /** Replicas that can elect a leader have one after this time. */
 const ELECTION_MS = 2_000;
 
-export interface PartitionRecovery extends Telling {
-  readonly ask: Ask;
-  readonly caller: Caller;
-  /** Empty: all partitions without a living majority. */
-  readonly named: readonly TopicPartition[];
-  /** Without it they are only looked at. */
-  readonly acceptLoss: boolean;
-}
+type Recovery = Invocation<
+  QueueFlags & { readonly dryRun: boolean; readonly acceptLoss: boolean },
+  { readonly partition: readonly string[] }
+>;
 
 /** Resolves with the exit status when all that go on have a leader. */
-export async function recoverPartitions(recovery: PartitionRecovery): Promise<number> {
-  const { ask, caller, named, acceptLoss, terminal, signal } = recovery;
+export function recoverPartitions(recovery: Recovery): Promise<number> {
+  if (recovery.flags.dryRun === recovery.flags.acceptLoss) {
+    throw new TrilogError("usage", "Cannot recover: give either --dry-run or --accept-loss");
+  }
+  return withManagers(recovery.flags, (ask, caller) => recoverEach(recovery, ask, caller));
+}
+
+async function recoverEach(recovery: Recovery, ask: Ask, caller: Caller): Promise<number> {
+  const { flags: { acceptLoss }, args, terminal, signal } = recovery;
+  const named = args.partition.map(parsePartition);
   const places = named.length > 0 ? named : await withoutMajority(ask, caller);
   const recovered: TopicPartition[] = [];
   let refused = 0;
@@ -44,7 +55,7 @@ export async function recoverPartitions(recovery: PartitionRecovery): Promise<nu
     try {
       const finding = await survey(ask, caller, place);
       if (acceptLoss) {
-        await goOn(ask, place, finding);
+        await goOn(ask, finding);
         recovered.push(place);
       }
       const lines = findingLines(nameOf(place), finding, acceptLoss);
@@ -57,8 +68,8 @@ export async function recoverPartitions(recovery: PartitionRecovery): Promise<nu
     }
   }
   if (recovered.length > 0) {
-    await waitUntilDone(terminal, signal, async () => {
-      const cluster = await statusOf(ask);
+    await waitUntilDone(recovery, async () => {
+      const cluster = await presentStatus(ask);
       const last = recovered.find((place) => partitionOf(cluster, place).leader === null);
       if (last === undefined) return { text: "", done: true };
       return { text: `${nameOf(last)} waits for its leader`, done: false };
@@ -67,16 +78,12 @@ export async function recoverPartitions(recovery: PartitionRecovery): Promise<nu
   return refused === 0 ? exitStatus.done : exitStatus.failed;
 }
 
-function nameOf({ topic, partition }: TopicPartition): string {
-  return `${topic}/${partition}`;
-}
-
 /**
  * All partitions of which too few voters are alive, as the managers know or, in the middle of a move,
  * the logs; throws if there is none.
  */
 async function withoutMajority(ask: Ask, caller: Caller): Promise<readonly TopicPartition[]> {
-  const cluster = await statusOf(ask);
+  const cluster = await presentStatus(ask);
   const stuck = await readStuck(cluster, serverAsker(caller), Infinity);
   const found = cluster.partitions.filter((status) => {
     const { members, living } = membersOf(cluster, status);
@@ -88,15 +95,11 @@ async function withoutMajority(ask: Ask, caller: Caller): Promise<readonly Topic
 }
 
 /** Has the managers continue a partition with the survivor that was found. */
-async function goOn(
-  ask: Ask,
-  { topic, partition }: TopicPartition,
-  finding: Finding,
-): Promise<void> {
-  const { survivor: { replicaId: survivor }, survivors: [{ quorums }], nextOffset, status } =
-    finding;
-  const what = { requestId: newRequestId(), topic, partition, epoch: status.epoch };
-  await ask(recoverPartitionMethod, { ...what, survivor, endOffset: nextOffset, quorums });
+async function goOn(ask: Ask, { status, survivor, survivors, nextOffset }: Finding): Promise<void> {
+  const { topic, partition, epoch } = status;
+  const what = { requestId: newRequestId(), topic, partition, epoch, endOffset: nextOffset };
+  const [{ quorums }] = survivors;
+  await ask(recoverPartitionMethod, { ...what, survivor: survivor.replicaId, quorums });
 }
 
 interface Finding {
@@ -115,7 +118,7 @@ interface Finding {
 
 async function survey(ask: Ask, caller: Caller, place: TopicPartition): Promise<Finding> {
   const look = async () => {
-    const cluster = await statusOf(ask);
+    const cluster = await presentStatus(ask);
     const status = partitionOf(cluster, place);
     const askServer = serverAsker(caller);
     const survivors = await survivorsOf(status, cluster.brokers, askServer, SURVEY_MS);
@@ -128,17 +131,14 @@ async function survey(ask: Ask, caller: Caller, place: TopicPartition): Promise<
     ({ cluster, status, survivors } = await look());
   }
   const { members, living } = membersOf(cluster, status, survivors[0]?.quorums);
-  const act = `Cannot recover ${nameOf(place)}`;
-  if (living.length * 2 > members.length) {
-    throw new TrilogError("invalid_argument", `${act}: ${needless(status, members, living)}`);
-  }
+  const refuse = (state: string) =>
+    new TrilogError("invalid_argument", `Cannot recover ${nameOf(place)}: ${state}`);
+  if (living.length * 2 > members.length) throw refuse(needless(status, members, living));
   if (canElect(survivors)) {
     const names = survivors.map(({ broker }) => broker).sort().join(", ");
-    throw new TrilogError("invalid_argument", `${act}: ${names} can elect a leader of it`);
+    throw refuse(`${names} can elect a leader of it`);
   }
-  if (survivors.length === 0) {
-    throw new TrilogError("invalid_argument", `${act}: no living broker has a replica of it`);
-  }
+  if (survivors.length === 0) throw refuse("no living broker has a replica of it");
   const ends = [status.endOffset, ...survivors.map((survivor) => survivor.endOffset)];
   const endOffset = Math.max(...ends);
   const survivor = bestOf(survivors);
@@ -156,10 +156,6 @@ export function needless(
   if (members.length === 1) return `${recovered}its only voter ${members[0]} is alive and sound`;
   const majority = `a majority of its voters ${members.join(", ")}`;
   return `${recovered}${living.join(", ")} are alive and sound, ${majority}`;
-}
-
-function statusOf(ask: Ask): Promise<ClusterStatus> {
-  return ask(clusterStatusMethod, { consistency: "linearizable" });
 }
 
 function partitionOf({ partitions }: ClusterStatus, place: TopicPartition): PartitionStatus {
@@ -212,9 +208,7 @@ function findingLines(name: string, finding: Finding, recovered: boolean): strin
     recovered
       ? `${name} goes on in epoch ${status.epoch + 1}, ${goesOn}`
       : `with --accept-loss it goes on ${goesOn}`,
-    recovered
-      ? "messages that were acknowledged after those are lost"
-      : "messages that were acknowledged after those would be lost",
+    `messages that were acknowledged after those ${recovered ? "are" : "would be"} lost`,
   ];
 }
 

@@ -45,13 +45,3 @@ export async function withClient<T>(
     client.close();
   }
 }
-
-/**
- * Throws `no_such_topic` where one of the topics is gone: a consumer with an end also ends when its
- * topics are deleted, before it has had all messages.
- */
-export async function refuseDeleted(client: Client, topics: readonly string[]): Promise<void> {
-  // Without news from the managers the topics count as there.
-  await client.refresh().catch(() => {});
-  for (const topic of topics) await client.topic(topic);
-}

@@ -2,12 +2,13 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, notYet } from "../../base/levels.ts";
+import { systemClock } from "../../base/system_clock.ts";
 import { type BatchHeader, readBatchHeader } from "../../queue/batch/batch_header.ts";
 import { recordsOf, validateStored } from "../../queue/batch/batch_reader.ts";
 import type { Compression } from "../../queue/batch/compression.ts";
-import type { Telling } from "../cli/command.ts";
-import type { Progress } from "../cli/progress.ts";
+import { Progress } from "../cli/progress.ts";
 import type { Client } from "../../queue/client/client.ts";
+import type { TopicPartition } from "../../queue/client/consumer_options.ts";
 import type { Producer } from "../../queue/client/producer.ts";
 import { setPositions } from "../../queue/client/group_offsets.ts";
 import { restoreWork, type SavedWork } from "../../queue/client/work_groups.ts";
@@ -18,42 +19,58 @@ import {
   addUserMethod,
   advanceMethod,
   compactionOf,
-  createConfiguredTopicMethod,
-  createTopicMethod,
   listUsersMethod,
   restoreMethod,
   type SavedLane,
   type UserRecord,
 } from "../../queue/protocol/mod.ts";
-import { newProgress, type Position, report } from "./backup.ts";
-import { type BackedUpTopic, levelOfBackup, type Part, readBackup } from "./backup_file.ts";
-import { ofFirstReleases } from "./level.ts";
-import { newRequestId } from "./managers_client.ts";
+import type { Invocation, Words } from "../cli/command.ts";
+import type { QueueFlags } from "../cli/common_flags.ts";
+import { exitStatus } from "../cli/program.ts";
+import { type Position, report } from "./backup.ts";
+import {
+  type BackedUpTopic,
+  corrupt,
+  levelOfBackup,
+  type Part,
+  readBackup,
+} from "./backup_file.ts";
+import { nameOf } from "./log_position.ts";
+import {
+  type Ask,
+  makeTopic,
+  managerAsker,
+  newRequestId,
+  ofFirstReleases,
+} from "./managers_client.ts";
+import { withClient } from "./queue_client.ts";
 
 const REQUEST_MS = 10_000;
-const FETCH_MS = 30_000;
+/** Of a request to a partition. */
+const BOUNDS = { deadlineMs: 30_000 };
 
 /** Makes the topics of a backup, with the messages that are in it. */
-export async function restoreFrom(
-  file: string,
-  client: Client,
-  { terminal, json }: Pick<Telling, "terminal" | "json">,
-): Promise<void> {
-  // All of it is read before anything is done: half a backup is none.
-  const topics = checkWhole(file);
-  await refuseTooLow(client, file);
-  await refuseExisting(client, topics);
-  const progress = newProgress(terminal, json, "restored");
-  const restoring = new Restoring(client, progress);
-  await progress.during(async () => {
-    try {
-      for (const part of readBackup(file)) await restoring.take(part);
-    } finally {
-      await restoring.stop();
-    }
+export function restoreFrom(
+  { flags, args: { file }, terminal, json }: Invocation<QueueFlags, Words<"file">>,
+): Promise<number> {
+  return withClient(flags, async (client) => {
+    // All of it is read before anything is done: half a backup is none.
+    const topics = checkWhole(file);
+    await refuseTooLow(client, file);
+    await refuseExisting(client, topics);
+    const progress = new Progress({ terminal, clock: systemClock, verb: "restored", silent: json });
+    const restoring = new Restoring(client, progress);
+    await progress.during(async () => {
+      try {
+        for (const part of readBackup(file)) await restoring.take(part);
+      } finally {
+        await restoring.stop();
+      }
+    });
+    const { messages } = restoring;
+    await report({ terminal, json }, "restored", { file, topics: topics.length, messages });
+    return exitStatus.done;
   });
-  const { messages } = restoring;
-  await report({ terminal, json }, "restored", { file, topics: topics.length, messages });
 }
 
 /** Throws `unsupported_version` where the cluster's level is too low for what is in a backup. */
@@ -76,23 +93,17 @@ export function checkWhole(file: string): BackedUpTopic[] {
   let messages = 0;
   for (const part of readBackup(file)) {
     if ("partition" in part && part.partition >= (partitions.get(part.topic) ?? 0)) {
-      const place = `${part.topic}/${part.partition}`;
-      throw new TrilogError("corrupt", `Cannot read backup ${file}: it has no topic for ${place}`);
+      corrupt(file, `it has no topic for ${nameOf(part)}`);
     }
     if (part.kind === "topic") {
-      if (partitions.has(part.topic)) {
-        throw new TrilogError(
-          "corrupt",
-          `Cannot read backup ${file}: ${part.topic} is in it twice`,
-        );
-      }
+      if (partitions.has(part.topic)) corrupt(file, `${part.topic} is in it twice`);
       topics.push(part);
       partitions.set(part.topic, part.partitions);
     }
     if (part.kind === "batch") messages += validateStored(part.bytes).count;
     if (part.kind !== "end") continue;
     if (part.topics === topics.length && part.messages === messages) continue;
-    throw new TrilogError("corrupt", `Cannot read backup ${file}: its counts do not match`);
+    corrupt(file, "its counts do not match");
   }
   return topics;
 }
@@ -122,12 +133,14 @@ export class Restoring {
   private readonly works = new Map<string, SavedWork & { readonly lanes: SavedLane[] }>();
   private readonly users: UserRecord[] = [];
   private failure: TrilogError | null = null;
+  private readonly ask: Ask;
 
   constructor(
     private readonly client: Client,
     private readonly progress: Pick<Progress, "add">,
   ) {
     this.producer = client.producer();
+    this.ask = managerAsker(client.managers, REQUEST_MS);
   }
 
   async take(part: Part): Promise<void> {
@@ -155,20 +168,14 @@ export class Restoring {
   private async makeTopic(topic: BackedUpTopic): Promise<void> {
     const { topic: name, partitions, retentionBytes, retentionMs, options } = topic;
     const settings = { retentionBytes, retentionMs };
-    const request = { requestId: newRequestId(), name, partitions, settings };
-    const { managers } = this.client;
     if (compactionOf(options ?? []) !== null) this.compacted.add(name);
-    if (options === null) await managers.request(createTopicMethod, request, REQUEST_MS);
-    else {
-      const configured = { ...request, options };
-      await managers.request(createConfiguredTopicMethod, configured, REQUEST_MS);
-    }
+    await makeTopic(this.ask, name, partitions, settings, options);
   }
 
   /** The offsets of a compacted partition have gaps: it gets its batches as they are, joined to large ones. */
-  private async join(at: Place, batch: Uint8Array): Promise<void> {
-    const joined = this.joined.get(keyOf(at)) ?? new LiveBatches(() => true, Infinity);
-    this.joined.set(keyOf(at), joined);
+  private async join(at: TopicPartition, batch: Uint8Array): Promise<void> {
+    const joined = this.joined.get(nameOf(at)) ?? new LiveBatches(() => true, Infinity);
+    this.joined.set(nameOf(at), joined);
     const full = joined.add({ batch, newestMs: 0 });
     if (full !== null) await this.restoreBatch(at, full.batch);
     const { count } = readBatchHeader(batch);
@@ -176,22 +183,23 @@ export class Restoring {
     this.progress.add(count, batch.length);
   }
 
-  private async restoreBatch({ topic, partition }: Place, batch: Uint8Array): Promise<void> {
-    const bounds = { deadlineMs: FETCH_MS };
-    const request = { batch };
+  private async restoreBatch(
+    { topic, partition }: TopicPartition,
+    batch: Uint8Array,
+  ): Promise<void> {
     const { endOffset } = await this.client
-      .partitionRequest(topic, partition, restoreMethod, request, bounds);
-    this.next.set(keyOf({ topic, partition }), endOffset);
+      .partitionRequest(topic, partition, restoreMethod, { batch }, BOUNDS);
+    this.next.set(nameOf({ topic, partition }), endOffset);
   }
 
-  private async endPartition(at: Place, endOffset: number): Promise<void> {
-    const last = this.joined.get(keyOf(at))?.finish() ?? null;
+  private async endPartition(at: TopicPartition, endOffset: number): Promise<void> {
+    const last = this.joined.get(nameOf(at))?.finish() ?? null;
     if (last !== null) await this.restoreBatch(at, last.batch);
     await this.advanceTo(at, endOffset);
   }
 
   /** Has the producer compress as the batch was. Its former messages must be stored first. */
-  private async prepareFor({ topic }: Place, { compression }: BatchHeader): Promise<void> {
+  private async prepareFor({ topic }: TopicPartition, { compression }: BatchHeader): Promise<void> {
     if (compression !== this.compression) {
       await this.settle();
       await this.producer.stop();
@@ -204,7 +212,7 @@ export class Restoring {
     this.prepared.add(topic);
   }
 
-  private async produce(at: Place, batch: Uint8Array): Promise<void> {
+  private async produce(at: TopicPartition, batch: Uint8Array): Promise<void> {
     const header = readBatchHeader(batch);
     await this.prepareFor(at, header);
     for (const record of recordsOf(batch)) {
@@ -216,30 +224,31 @@ export class Restoring {
       this.producer.enqueue(at.topic, message, (error, delivered) => {
         this.delivered(at, offset, error, delivered?.offset);
       });
-      this.next.set(keyOf(at), offset + 1);
+      this.next.set(nameOf(at), offset + 1);
       this.messages += 1;
     }
     this.progress.add(header.count, batch.length);
     if (this.failure !== null) throw this.failure;
   }
 
-  private delivered(at: Place, wanted: number, error: TrilogError | null, offset?: number): void {
+  private delivered(
+    at: TopicPartition,
+    wanted: number,
+    error: TrilogError | null,
+    offset?: number,
+  ): void {
     if (error === null && offset === wanted) return;
     const state = `the message of offset ${wanted} got ${offset}: another producer writes to it`;
     this.failure ??= error ??
-      new TrilogError("invalid_argument", `Cannot restore ${at.topic}/${at.partition}: ${state}`);
+      new TrilogError("invalid_argument", `Cannot restore ${nameOf(at)}: ${state}`);
   }
 
   /** Leaves out the offsets that no message has. */
-  private async advanceTo(at: Place, offset: number): Promise<void> {
+  private async advanceTo(at: TopicPartition, offset: number): Promise<void> {
     if (offset <= this.nextOf(at)) return;
     await this.settle();
-    const { topic, partition } = at;
-    const request = { offset };
-    await this.client.partitionRequest(topic, partition, advanceMethod, request, {
-      deadlineMs: FETCH_MS,
-    });
-    this.next.set(keyOf(at), offset);
+    await this.client.partitionRequest(at.topic, at.partition, advanceMethod, { offset }, BOUNDS);
+    this.next.set(nameOf(at), offset);
   }
 
   private async settle(): Promise<void> {
@@ -261,29 +270,17 @@ export class Restoring {
   /** Users that the cluster has keep their passwords and rights. Administrators come first. */
   private async addUsers(): Promise<void> {
     if (this.users.length === 0) return;
-    const { managers } = this.client;
-    const request = { consistency: "linearizable" } as const;
-    const { users } = await managers.request(listUsersMethod, request, REQUEST_MS);
+    const { users } = await this.ask(listUsersMethod, { consistency: "linearizable" });
     const present = new Set(users.map(({ name }) => name));
     const missing = this.users.filter(({ name }) => !present.has(name));
     const administers = ({ grants }: UserRecord) => Number(grants.some(isClusterAdmin));
     missing.sort((left, right) => administers(right) - administers(left));
     for (const { name: user, verifiers, grants } of missing) {
-      const added = { requestId: newRequestId(), user, verifiers, grants };
-      await managers.request(addUserMethod, added, REQUEST_MS);
+      await this.ask(addUserMethod, { requestId: newRequestId(), user, verifiers, grants });
     }
   }
 
-  private nextOf(at: Place): number {
-    return this.next.get(keyOf(at)) ?? 0;
+  private nextOf(at: TopicPartition): number {
+    return this.next.get(nameOf(at)) ?? 0;
   }
-}
-
-interface Place {
-  readonly topic: string;
-  readonly partition: number;
-}
-
-function keyOf({ topic, partition }: Place): string {
-  return `${topic}/${partition}`;
 }

@@ -45,7 +45,6 @@ function runOf(world: World, partitions: number[], more: Partial<Consumption> = 
   const progress = new Progress({
     terminal,
     clock: world.clock,
-    noun: "message",
     verb: "consumed",
     silent: true,
   });

@@ -33,9 +33,7 @@ Deno.test("a topic that is deleted while it is backed up does not end the backup
   } as unknown as Client;
   const topic = { name: "t", partitions: [{ partition: 0 }, { partition: 1 }] } as never;
   const writer = { add: (part: Part) => void parts.push(part) };
-  await copyTopic(client, writer, progress, topic, (count) => {
-    messages += count;
-  });
+  await copyTopic(client, writer, { add: (count) => messages += count }, topic);
   assertEquals([parts.map(({ kind }) => kind), messages], [["batch"], 3]);
 });
 

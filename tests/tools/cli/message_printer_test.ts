@@ -27,8 +27,7 @@ function recordOf(value: string | Uint8Array | null, more: Partial<BatchRecord> 
 
 function printerOn(terminal: FakeTerminal, form: "value" | "metadata" | "json" | Render) {
   const clock = new VirtualClock();
-  const texts = { noun: "message", verb: "consumed" };
-  const progress = new Progress({ terminal, clock, ...texts, silent: form === "json" });
+  const progress = new Progress({ terminal, clock, verb: "consumed", silent: form === "json" });
   const printer = new MessagePrinter({ terminal, topic: "t", form, max: Infinity, progress });
   const pass = (durationMs: number) =>
     clock.settle(new Promise<void>((resolve) => clock.after(durationMs, resolve)));

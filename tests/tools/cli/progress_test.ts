@@ -29,11 +29,11 @@ function manualClock() {
 Deno.test("a terminal sees the line redrawn five times a second, then the summary", () => {
   const terminal = new FakeTerminal({ isTerminal: true });
   const { clock, advance, pendingTimers } = manualClock();
-  const progress = new Progress({ terminal, clock, noun: "message", verb: "sent", total: 5_000 });
+  const progress = new Progress({ terminal, clock, verb: "sent" });
   progress.add(1_000, 102_400);
   assertEquals(terminal.stderr, "");
   advance(200);
-  assertEquals(terminal.stderr, "\r\x1b[K1,000 of 5,000 messages sent, 5,000/s, 100KiB");
+  assertEquals(terminal.stderr, "\r\x1b[K1,000 messages sent, 5,000/s, 100KiB");
   terminal.stderr = "";
   progress.add(1_000, 102_400);
   advance(800);
@@ -50,13 +50,13 @@ Deno.test("a terminal sees the line redrawn five times a second, then the summar
 Deno.test("a pipe sees the summary only, and --json nothing", () => {
   const { clock, advance, pendingTimers } = manualClock();
   const pipe = new FakeTerminal();
-  const progress = new Progress({ terminal: pipe, clock, noun: "message", verb: "read" });
+  const progress = new Progress({ terminal: pipe, clock, verb: "read" });
   progress.add(1, 5);
   advance(500);
   progress.finish();
   assertEquals(pipe.stderr, "1 message read (5B) in 500ms, 2/s\n");
   const silent = new FakeTerminal({ isTerminal: true });
-  const quiet = new Progress({ terminal: silent, clock, noun: "x", verb: "y", silent: true });
+  const quiet = new Progress({ terminal: silent, clock, verb: "y", silent: true });
   advance(500);
   quiet.finish();
   assertEquals([silent.stderr, pendingTimers()], ["", 0]);
@@ -66,7 +66,7 @@ Deno.test("work that fails has a summary only where something was counted", asyn
   const terminal = new FakeTerminal();
   const { clock, pendingTimers } = manualClock();
   const fail = () => Promise.reject(new Error("no such topic"));
-  const progress = new Progress({ terminal, clock, noun: "message", verb: "read" });
+  const progress = new Progress({ terminal, clock, verb: "read" });
   await assertRejects(() => progress.during(fail), Error, "no such topic");
   assertEquals([terminal.stderr, pendingTimers()], ["", 0]);
   progress.add(1, 5);
@@ -77,7 +77,7 @@ Deno.test("work that fails has a summary only where something was counted", asyn
 Deno.test("the line never wraps", () => {
   const terminal = new FakeTerminal({ isTerminal: true, columns: 20 });
   const { clock, advance } = manualClock();
-  const progress = new Progress({ terminal, clock, noun: "message", verb: "sent" });
+  const progress = new Progress({ terminal, clock, verb: "sent" });
   advance(200);
   assertEquals(terminal.stderr.replace("\r\x1b[K", "").length <= 19, true);
   progress.finish();
@@ -87,7 +87,7 @@ Deno.test("a trouble that comes and goes is said once, another one as well", () 
   const terminal = new FakeTerminal();
   const { clock, advance } = manualClock();
   let trouble: string | null = null;
-  const texts = { noun: "message", verb: "read", idle: "nothing comes" };
+  const texts = { verb: "read", idle: "nothing comes" };
   const progress = new Progress({ terminal, clock, ...texts, trouble: () => trouble });
   const pass = (seconds: number) => {
     for (let at = 0; at < 5 * seconds; at += 1) advance(200);
@@ -109,7 +109,7 @@ Deno.test("a trouble that comes and goes is said once, another one as well", () 
 Deno.test("no line is drawn where the reader of a pipe may write to the same terminal", () => {
   const terminal = new FakeTerminal({ isTerminal: true, isPiped: true });
   const { clock, advance } = manualClock();
-  const progress = new Progress({ terminal, clock, noun: "message", verb: "read" });
+  const progress = new Progress({ terminal, clock, verb: "read" });
   advance(1_000);
   assertEquals(terminal.stderr, "");
   progress.finish();

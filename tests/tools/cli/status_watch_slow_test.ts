@@ -2,7 +2,7 @@ import { assert, assertEquals } from "@std/assert";
 import { type CommandTable, runProgram } from "../../../lib/tools/cli/program.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
 
-const commands: CommandTable = { cluster: () => import("../../../cmd/cluster/mod.ts") };
+const commands: CommandTable = { cluster: () => import("../../../cmd/cluster.ts") };
 
 /** A port at which no server listens. */
 function unusedAddress(): string {

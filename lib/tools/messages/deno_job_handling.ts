@@ -1,8 +1,8 @@
 /** Runs the user's command for jobs, and says what its exit status means for them. */
 
 import { concatBytes, displayText, utf8 } from "../../base/bytes.ts";
+import { TrilogError } from "../../base/errors.ts";
 import type { Job } from "../../queue/client/job.ts";
-import { runJobProcess } from "../cli/deno_job_process.ts";
 
 export interface Handling {
   readonly command: readonly string[];
@@ -25,6 +25,9 @@ const PUT_BACK_MS = 1_000;
 /** Systems start no command whose variables are much larger: such a job would end every worker. */
 const VARIABLES_BYTES = 100_000;
 
+/** Exit status of a command that a signal has ended, as shells say it. */
+const SIGNALLED = 128;
+
 const NEWLINE = utf8("\n");
 
 /** One command for all of these jobs; they share its end. */
@@ -34,7 +37,7 @@ export async function handle(jobs: readonly Job[], handling: Handling): Promise<
   const input = lines ? concatBytes(values.flatMap((value) => [value, NEWLINE])) : values[0];
   let status: number;
   try {
-    status = await runJobProcess({ command, input, env: lines ? {} : variablesOf(jobs[0]) });
+    status = await runToEnd(start(command, lines ? {} : variablesOf(jobs[0])), input);
   } catch (thrown) {
     await Promise.all(jobs.map((job) => job.release()));
     throw thrown;
@@ -58,6 +61,28 @@ export async function handle(jobs: readonly Job[], handling: Handling): Promise<
   }
   await Promise.all(jobs.map((job) => job.retry()));
   return "failed";
+}
+
+/** Its output is this process's own, and Ctrl-C does not reach it. Throws `invalid_argument`. */
+function start([program, ...args]: readonly string[], env: Record<string, string>) {
+  const streams = { stdin: "piped", stdout: "inherit", stderr: "inherit" } as const;
+  try {
+    return new Deno.Command(program, { args, env, ...streams, detached: true }).spawn();
+  } catch (thrown) {
+    const message = thrown instanceof Error ? thrown.message : String(thrown);
+    const reason = thrown instanceof Deno.errors.NotFound ? "there is no such program" : message;
+    throw new TrilogError("invalid_argument", `Cannot start ${program}: ${reason}`);
+  }
+}
+
+/** Resolves with the exit status. */
+async function runToEnd({ stdin, status }: Deno.ChildProcess, input: Uint8Array): Promise<number> {
+  const writer = stdin.getWriter();
+  // A command need not read its input.
+  await writer.write(input).catch(() => {});
+  await writer.close().catch(() => {});
+  const { code, signal } = await status;
+  return signal === null ? code : Math.max(code, SIGNALLED);
 }
 
 /** What a command can know of its job. */

@@ -1,29 +1,14 @@
 /** `trilog bench`: how fast it is, here and now. */
 
-import { compressions } from "../../lib/queue/batch/compression.ts";
-import { benchFailover } from "../../lib/tools/bench/deno_failover.ts";
-import { measureConsume, measureLatency, measureProduce } from "../../lib/tools/bench/queue.ts";
-import { defineCommand } from "../../lib/tools/cli/command.ts";
-import { queueFlags } from "../../lib/tools/cli/common_flags.ts";
-import { benchAtm, benchKv } from "./store.ts";
-
-const loadFlags = {
-  size: { type: "size", default: "100", help: "bytes of a message" },
-  partitions: {
-    type: "integer",
-    min: 1,
-    max: 1_000,
-    default: "1",
-    help: "partitions of the topic",
-  },
-  compression: {
-    type: "choice",
-    choices: compressions,
-    default: "none",
-    help: "how batches are compressed",
-  },
-  ...queueFlags,
-} as const;
+import { benchFailover } from "../lib/tools/bench/deno_failover.ts";
+import {
+  loadFlags,
+  measureConsume,
+  measureLatency,
+  measureProduce,
+} from "../lib/tools/bench/queue.ts";
+import { ACCOUNTS, KEYS, measureAtm, measureKv, storeFlags } from "../lib/tools/bench/store.ts";
+import { defineCommand } from "../lib/tools/cli/command.ts";
 
 const produce = defineCommand({
   name: "produce",
@@ -73,6 +58,39 @@ const failover = defineCommand({
   },
   interruption: "graceful",
   run: benchFailover,
+});
+
+const benchKv = defineCommand({
+  name: "kv",
+  summary: "sets and gets a second of a key-value store",
+  details:
+    `Writes ${KEYS} keys, bench-ID-0 and so on, and deletes them at the end, also after a\n` +
+    "failure or Ctrl-C.",
+  examples: [
+    "trilog bench kv --connect 127.0.0.1:6001",
+    "trilog bench kv --connect 127.0.0.1:6001 --in-flight 1 --messages 2000 --json",
+    "trilog bench kv --connect 127.0.0.1:6001 --record history.jsonl",
+  ],
+  flags: { ...storeFlags, size: { type: "size", default: "100", help: "bytes of a value" } },
+  interruption: "graceful",
+  run: measureKv,
+});
+
+const benchAtm = defineCommand({
+  name: "atm",
+  summary: "deposits, transfers and balances a second of a bank",
+  details:
+    `Deposits into ${ACCOUNTS} accounts, bench-0 and so on, moves the money in a circle, and\n` +
+    "withdraws it at the end, also after a failure or Ctrl-C. Accounts cannot be deleted:\n" +
+    "the empty accounts remain, and with --record they are new ones, bench-ID-0 and so on.",
+  examples: [
+    "trilog bench atm --connect 127.0.0.1:7001",
+    "trilog bench atm --connect 127.0.0.1:7001 --in-flight 1 --messages 2000 --json",
+    "trilog bench atm --connect 127.0.0.1:7001 --in-flight 4 --messages 500 --record history.jsonl",
+  ],
+  flags: storeFlags,
+  interruption: "graceful",
+  run: measureAtm,
 });
 
 export const command = defineCommand({
