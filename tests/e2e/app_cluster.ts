@@ -1,10 +1,17 @@
 /** Nodes of the bank or of the key-value store as real processes, and their terminals. */
 
+import { assert } from "@std/assert";
 import { join } from "@std/path";
 import { eventually, freePort, type Harness, type Running } from "./harness.ts";
 
 // deno-lint-ignore no-explicit-any
 export type Answer = any;
+
+/** The answer to `line`, which must be a success. */
+export function succeeded(line: string, answer: Answer): Answer {
+  assert(answer.ok, `${line}: ${JSON.stringify(answer)}`);
+  return answer;
+}
 
 /** A terminal that stays connected: a line in, a JSON object out. */
 export class Terminal {
@@ -112,7 +119,7 @@ export abstract class AppCluster {
     await Promise.all(names.map((name) => this.process(name).kill()));
   }
 
-  protected terminal(names: readonly string[]): Terminal {
+  terminal(names: readonly string[]): Terminal {
     const words = [this.command, "--connect", this.addresses(names), "--json"];
     return new Terminal(this.harness.start(...words));
   }

@@ -1,9 +1,9 @@
 /** ATMs as real processes behind links that can be cut, and tellers at them. */
 
 import { assert, assertEquals } from "@std/assert";
-import { eventually, type Harness, nowMs } from "./harness.ts";
+import { eventually, type Harness, nowMs, startingWith } from "./harness.ts";
 import { Links } from "../../lib/tools/chaos/links.ts";
-import { type Answer, AppCluster, type Terminal } from "./app_cluster.ts";
+import { type Answer, AppCluster, succeeded, type Terminal } from "./app_cluster.ts";
 
 export type { Answer };
 
@@ -43,9 +43,7 @@ export class Teller {
 
   /** Types a line whose answer must be a success. */
   async done(line: string): Promise<Answer> {
-    const answer = await this.ask(line);
-    assert(answer.ok, `${line}: ${JSON.stringify(answer)}`);
-    return answer;
+    return succeeded(line, await this.ask(line));
   }
 
   /** Types a line until it succeeds; one that may have moved money is repeated under its id. */
@@ -55,8 +53,7 @@ export class Teller {
       if (answer.code === "outcome_unknown" && !line.includes("--request-id")) {
         line += ` --request-id ${answer.requestId}`;
       }
-      if (!answer.ok) throw new Error(JSON.stringify(answer));
-      return answer;
+      return succeeded(line, answer);
     });
   }
 }
@@ -67,11 +64,7 @@ export class AtmCluster extends AppCluster {
   private readonly tellers = new Map<string, Teller>();
 
   /** `count` ATMs named a1, a2, ..., all of them serving, and one leads. */
-  static async start(
-    harness: Harness,
-    count: number,
-    flags: readonly string[] = [],
-  ): Promise<AtmCluster> {
+  static async start(harness: Harness, count: number, flags: readonly string[] = []) {
     const cluster = new AtmCluster(harness, "atm", flags);
     harness.defer(() => cluster.links.close());
     await cluster.found(count);
@@ -94,12 +87,8 @@ export class AtmCluster extends AppCluster {
 
   /** The teller of an ATM; one each, connected for as long as the test runs. */
   at(name: string): Teller {
-    let teller = this.tellers.get(name);
-    if (teller === undefined) {
-      teller = this.another(name);
-      this.tellers.set(name, teller);
-    }
-    return teller;
+    if (!this.tellers.has(name)) this.tellers.set(name, this.another(name));
+    return this.tellers.get(name)!;
   }
 
   /** One more teller at an ATM, independent of the others there. */
@@ -110,19 +99,12 @@ export class AtmCluster extends AppCluster {
   /** Balances by account at an ATM. */
   async balances(name: string): Promise<Record<string, string>> {
     const { accounts } = await this.at(name).eventually("accounts");
-    return Object.fromEntries(
-      accounts.map(({ account, balance }: Answer) => [account, balance]),
-    );
+    return Object.fromEntries(accounts.map(({ account, balance }: Answer) => [account, balance]));
   }
 
   /** Every one of these ATMs has exactly these balances. */
-  async agreeOn(
-    expected: Readonly<Record<string, string>>,
-    names: readonly string[] = this.names,
-  ): Promise<void> {
-    for (const name of names) {
-      assertEquals(await this.balances(name), expected, `balances at ${name}`);
-    }
+  async agreeOn(expected: Readonly<Record<string, string>>, names = this.names): Promise<void> {
+    for (const name of names) assertEquals(await this.balances(name), expected, `at ${name}`);
   }
 
   /** Deposits a cent that many times through a pipe at one ATM. */
@@ -135,6 +117,8 @@ export class AtmCluster extends AppCluster {
     assertEquals([await pipe.status(), pipe.text("stderr")], [0, ""]);
   }
 }
+
+export const threeAtms = startingWith((harness) => AtmCluster.start(harness, 3));
 
 /** The sum of balances, in cents. */
 export function centsOf(balances: Readonly<Record<string, string>>): number {

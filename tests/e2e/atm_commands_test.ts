@@ -1,27 +1,24 @@
 /** The ATM's commands, pipes and exit statuses, on real processes. */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { AtmCluster, STEADY } from "./atm_cluster.ts";
-import { assertFails, freePort, type Harness, processes } from "./harness.ts";
+import type { Answer } from "./app_cluster.ts";
+import { AtmCluster, STEADY, threeAtms } from "./atm_cluster.ts";
+import { assertFails, freeAddress, type Harness, jsonLines, processes } from "./harness.ts";
 
 const BAD_AMOUNTS = ["-5", "+5", "1.234", "1e3", "NaN", "99999999999999999999", "''", "5x", "0"];
 const BAD_NAMES = ["a/b", "../x", "al\u0007ice", "al\u001b[31mice", "é", "'a b'", "a".repeat(250)];
 
 /** An ATM that is a bank of its own: its address, and the words that start it, without its data. */
 function lone(): { address: string; words: string[] } {
-  const address = `127.0.0.1:${freePort()}`;
+  const address = freeAddress();
   return { address, words: ["atm", "--id", "a1", "--listen", address, "--peers", `a1=${address}`] };
 }
 
 /** The same, serving. */
-async function single(harness: Harness, data = `${harness.temporaryDirectory()}/a1`) {
+async function single(harness: Harness, data = harness.temporaryPath("a1")) {
   const atm = lone();
   await harness.start(...atm.words, "--data", data, "--serve").line("stderr", /^listening on /);
   return atm;
-}
-
-function jsonLines(text: string): Record<string, unknown>[] {
-  return text.trimEnd().split("\n").map((line) => JSON.parse(line));
 }
 
 processes.test("words after -- are one command, with the contract's JSON and exit statuses", async (harness) => {
@@ -53,22 +50,16 @@ processes.test("words after -- are one command, with the contract's JSON and exi
 processes.test("a command in words without --json prints text, and its failure on stderr", async (harness) => {
   const { address } = await single(harness);
   const run = (...words: string[]) => harness.run(["atm", "--connect", address, "--", ...words]);
-  assertEquals(await run("deposit", "alice", "2.5"), {
-    code: 0,
-    stdout: "alice 2.50\n",
-    stderr: "",
-  });
+  const deposited = await run("deposit", "alice", "2.5");
+  assertEquals(deposited, { code: 0, stdout: "alice 2.50\n", stderr: "" });
   const refused = await run("balance", "nobody");
   assertEquals([refused.code, refused.stdout], [1, ""]);
   assertStringIncludes(refused.stderr, "there is no account nobody");
 });
 
 processes.test("a terminal without an answer from any ATM exits with 3", async (harness) => {
-  const noServer = `127.0.0.1:${freePort()}`;
-  const { code, stdout } = await harness.run([
-    ...["atm", "--connect", noServer, "--json"],
-    ...["--", "deposit", "alice", "1"],
-  ]);
+  const words = ["atm", "--connect", freeAddress(), "--json", "--", "deposit", "alice", "1"];
+  const { code, stdout } = await harness.run(words);
   assertEquals(code, 3);
   const [failure] = jsonLines(stdout);
   assertEquals([failure.ok, failure.code], [false, "unavailable"]);
@@ -78,8 +69,7 @@ processes.test("a pipe gets one line per command, in order, and its status is 0 
   const { address } = await single(harness);
   const pipe = (input: string, ...flags: string[]) =>
     harness.run(["atm", "--connect", address, ...flags], input);
-  const lines = Array.from({ length: 100 }, () => "deposit alice 0.01\n").join("");
-  const many = await pipe(lines, "--json");
+  const many = await pipe("deposit alice 0.01\n".repeat(100), "--json");
   assertEquals(many.code, 0);
   assertEquals(
     jsonLines(many.stdout).map(({ balance }) => balance),
@@ -127,8 +117,7 @@ processes.test("bad amounts and names get a clear error and change nothing, not 
   await cluster.agreeOn({ alice: "10.00" });
 });
 
-processes.test("the bank refuses what it must, at every ATM alike", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("the bank refuses what it must, at every ATM alike", async (cluster) => {
   await cluster.at("a1").done("deposit alice 10");
   await cluster.at("a2").done("deposit full 90000000000000");
   for (const name of cluster.names) {
@@ -146,8 +135,7 @@ processes.test("the bank refuses what it must, at every ATM alike", async (harne
   assert(Math.abs(Date.parse(entries[0].time) - Date.now()) < 60_000);
 });
 
-processes.test("a request id makes a repeat harmless, at any ATM and after all of them restarted", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("a request id makes a repeat harmless, at any ATM and after all of them restarted", async (cluster) => {
   const line = "deposit alice 7 --request-id order-66";
   const first = await cluster.at("a1").done(line);
   assertEquals(await cluster.at("a2").done(line), first);
@@ -160,7 +148,7 @@ processes.test("a request id makes a repeat harmless, at any ATM and after all o
 
 processes.test("an ATM with a pipe of its own runs its replica, prints the results and leaves", async (harness) => {
   const { address, words } = lone();
-  words.push("--data", `${harness.temporaryDirectory()}/a1`, "--json");
+  words.push("--data", harness.temporaryPath("a1"), "--json");
   const first = await harness.run(words, "deposit alice 5\nbalance alice\n");
   assertEquals(first.code, 0, first.stderr);
   assertEquals(jsonLines(first.stdout).map(({ balance }) => balance), ["5.00", "5.00"]);
@@ -170,8 +158,7 @@ processes.test("an ATM with a pipe of its own runs its replica, prints the resul
   assertEquals(jsonLines(second.stdout).map(({ ok }) => ok), [false, true]);
 });
 
-processes.test("SIGTERM stops an ATM with status 0, and the others go on at once", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("SIGTERM stops an ATM with status 0, and the others go on at once", async (cluster) => {
   await cluster.at("a1").done("deposit alice 1");
   const leader = await cluster.leader();
   assertEquals(await cluster.process(leader).terminate(), 0);
@@ -190,7 +177,7 @@ processes.test("a start that cannot be is refused with its reason and status", a
     assertStringIncludes(stderr, reason);
     assertEquals(stderr.trimEnd().split("\n").length, 1, stderr);
   };
-  const data = `${harness.temporaryDirectory()}/a1`;
+  const data = harness.temporaryPath("a1");
   const open = words.map((word) => word === address ? "0.0.0.0:0" : word);
   const stranger = words.map((word) => word === "a1" ? "a9" : word);
   const moved = words.map((word) => word === `a1=${address}` ? "a1=127.0.0.1:1" : word);
@@ -204,7 +191,7 @@ processes.test("a start that cannot be is refused with its reason and status", a
 });
 
 processes.test("a data directory serves one process at a time", async (harness) => {
-  const data = `${harness.temporaryDirectory()}/a1`;
+  const data = harness.temporaryPath("a1");
   await single(harness, data);
   const second = await harness.run([...lone().words, "--data", data, "--serve"]);
   assertFails(second, 1, "data_directory_locked");
@@ -225,26 +212,24 @@ processes.test("with a token only clients that have it are served", async (harne
   assertEquals((await run("--token-file", `${directory}/token`)).stdout, "alice 1.00\n");
 });
 
-processes.test("--connect with several ATMs goes to the next when one is gone", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
-  await cluster.at("a2").done("deposit alice 1");
-  await cluster.kill("a1");
-  const addresses = cluster.addresses();
-  const { code, stdout } = await harness.run(
-    ["atm", "--connect", addresses, "--json"],
-    "deposit alice 1\nbalance alice\n",
-  );
-  assertEquals(code, 0, stdout);
-  assertEquals(jsonLines(stdout).map(({ balance }) => balance), ["2.00", "2.00"]);
-});
+threeAtms.test(
+  "--connect with several ATMs goes to the next when one is gone",
+  async (cluster, harness) => {
+    await cluster.at("a2").done("deposit alice 1");
+    await cluster.kill("a1");
+    const words = ["atm", "--connect", cluster.addresses(), "--json"];
+    const stdout = await harness.done(words, "deposit alice 1\nbalance alice\n");
+    assertEquals(jsonLines(stdout).map(({ balance }) => balance), ["2.00", "2.00"]);
+  },
+);
 
 processes.test("bench atm empties its accounts, and its record is a linearizable history", async (harness) => {
   const { address } = await single(harness);
-  const path = `${harness.temporaryDirectory()}/history.jsonl`;
+  const path = harness.temporaryPath("history.jsonl");
   const words = ["bench", "atm", "--connect", address, "--messages", "100", "--in-flight", "4"];
   await harness.done([...words, "--record", path]);
   const listed = await harness.done(["atm", "--connect", address, "--json", "--", "accounts"]);
-  const [{ accounts }] = jsonLines(listed) as { accounts: { balance: string }[] }[];
-  assertEquals(new Set(accounts.map(({ balance }) => balance)), new Set(["0.00"]));
+  const [{ accounts }] = jsonLines(listed);
+  assertEquals(new Set(accounts.map(({ balance }: Answer) => balance)), new Set(["0.00"]));
   await harness.done(["check", path, "--model", "bank"]);
 });

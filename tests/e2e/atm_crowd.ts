@@ -6,10 +6,11 @@
  * acknowledged transfer that was lost all show.
  */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert } from "@std/assert";
 import type { Answer, AtmCluster } from "./atm_cluster.ts";
 import { eventually } from "./harness.ts";
 
+const ACCOUNTS = 5;
 const OPENING_CENTS = 100_000;
 
 export class Crowd {
@@ -23,21 +24,18 @@ export class Crowd {
   private failure: unknown = null;
   private step = 0;
 
-  private constructor(private readonly cluster: AtmCluster, accounts: number) {
-    for (let at = 1; at <= accounts; at += 1) this.books.set(`p${at}`, OPENING_CENTS);
+  private constructor(private readonly cluster: AtmCluster) {
+    for (let at = 1; at <= ACCOUNTS; at += 1) this.books.set(`p${at}`, OPENING_CENTS);
   }
 
   /** Opens accounts and has one customer walk up to each ATM. */
-  static async start(cluster: AtmCluster, accounts: number = 5): Promise<Crowd> {
-    const crowd = new Crowd(cluster, accounts);
+  static async start(cluster: AtmCluster): Promise<Crowd> {
+    const crowd = new Crowd(cluster);
     for (const account of crowd.books.keys()) {
       await cluster.at(cluster.names[0]).eventually(`deposit ${account} ${OPENING_CENTS / 100}`);
     }
-    crowd.workers = cluster.names.map((name) =>
-      crowd.work(name).catch((thrown) => {
-        crowd.failure ??= thrown;
-      })
-    );
+    const fail = (thrown: unknown) => void (crowd.failure ??= thrown);
+    crowd.workers = cluster.names.map((name) => crowd.work(name).catch(fail));
     return crowd;
   }
 
@@ -66,16 +64,8 @@ export class Crowd {
     this.stopping = true;
     await Promise.all(this.workers);
     if (this.failure !== null) throw this.failure;
-    const expected = Object.fromEntries(
-      [...this.books].map(([name, cents]) => [name, text(cents)]),
-    );
-    for (const name of this.cluster.names) {
-      const shown = await this.cluster.balances(name);
-      const known = Object.fromEntries(
-        Object.entries(shown).filter(([account]) => this.books.has(account)),
-      );
-      assertEquals(known, expected, `the books and the balances at ${name}`);
-    }
+    const balances = [...this.books].map(([name, cents]) => [name, text(cents)]);
+    await this.cluster.agreeOn(Object.fromEntries(balances));
     await this.cluster.level();
   }
 

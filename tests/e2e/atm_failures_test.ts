@@ -1,12 +1,11 @@
 /** ATMs that die or stop: the majority goes on, nothing acknowledged is lost, all agree again. */
 
 import { assert, assertEquals } from "@std/assert";
-import { AtmCluster, STEADY } from "./atm_cluster.ts";
+import { AtmCluster, STEADY, threeAtms } from "./atm_cluster.ts";
 import { Crowd } from "./atm_crowd.ts";
 import { processes } from "./harness.ts";
 
-processes.test("of three ATMs each one in turn is killed and returns, while money moves", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("of three ATMs each one in turn is killed and returns, while money moves", async (cluster) => {
   const crowd = await Crowd.start(cluster);
   for (const victim of cluster.names) {
     await cluster.kill(victim);
@@ -17,8 +16,7 @@ processes.test("of three ATMs each one in turn is killed and returns, while mone
   await crowd.settle();
 });
 
-processes.test("the leader is killed again and again, while money moves", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("the leader is killed again and again, while money moves", async (cluster) => {
   const crowd = await Crowd.start(cluster);
   for (let round = 0; round < 3; round += 1) {
     const victim = await cluster.leader();
@@ -45,8 +43,7 @@ processes.test("five ATMs go on without any two, the leader among them, and with
   await crowd.settle();
 });
 
-processes.test("without a majority nothing moves and every ATM reports it in time; with one all goes on", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("without a majority nothing moves and every ATM reports it in time; with one all goes on", async (cluster) => {
   await cluster.at("a1").done("deposit alice 10");
   await cluster.level();
   await cluster.kill("a1", "a2");
@@ -82,8 +79,7 @@ processes.test("what was proposed and not confirmed is outcome_unknown; its repe
   assertEquals(entries.length, 2);
 });
 
-processes.test("a stopped leader is replaced; when it goes on it follows, and is level", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("a stopped leader is replaced; when it goes on it follows, and is level", async (cluster) => {
   const crowd = await Crowd.start(cluster);
   const stopped = await cluster.leader();
   cluster.process(stopped).signal("SIGSTOP");
@@ -110,8 +106,7 @@ processes.test("a stopped follower disturbs no ATM, and catches up", async (harn
   assertEquals((await cluster.at(leader).done("status")).term, term, "no election was held");
 });
 
-processes.test("killing all ATMs at once, three times over, loses nothing acknowledged", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("killing all ATMs at once, three times over, loses nothing acknowledged", async (cluster) => {
   const crowd = await Crowd.start(cluster);
   for (let round = 0; round < 3; round += 1) {
     await crowd.progress(30);

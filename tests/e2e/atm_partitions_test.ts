@@ -1,7 +1,7 @@
 /** ATMs cut off from each other, both ways and one way. */
 
 import { assert, assertEquals } from "@std/assert";
-import { type Answer, AtmCluster, STEADY } from "./atm_cluster.ts";
+import { type Answer, AtmCluster, STEADY, threeAtms } from "./atm_cluster.ts";
 import { Crowd } from "./atm_crowd.ts";
 import { processes } from "./harness.ts";
 
@@ -53,33 +53,26 @@ async function open(cluster: AtmCluster): Promise<string> {
 }
 
 /** After healing: the answer that was left open is found out, and all ATMs agree. */
-async function healAndAgree(
-  cluster: AtmCluster,
-  alice: number,
-  open: { readonly name: string; readonly first: Answer },
-): Promise<void> {
+async function healAndAgree(cluster: AtmCluster, alice: number, name: string, first: Answer) {
   cluster.links.heal();
   await cluster.leader();
   let expected = alice;
-  if (open.first.code === "outcome_unknown") {
-    await cluster.at(open.name).eventually(
-      `deposit alice 5 --request-id ${open.first.requestId}`,
-    );
+  if (first.code === "outcome_unknown") {
+    await cluster.at(name).eventually(`deposit alice 5 --request-id ${first.requestId}`);
     expected += 5;
   }
   await cluster.level();
   await cluster.agreeOn({ alice: expected.toFixed(2), bob: "100.00" });
 }
 
-processes.test("a leader cut off both ways is replaced, says unavailable in time, and follows when healed", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("a leader cut off both ways is replaced, says unavailable in time, and follows when healed", async (cluster) => {
   const old = await open(cluster);
   const rest = cluster.others(old);
   cluster.links.separate([old], rest);
   const first = await majorityGoesOn(cluster, rest[0], old, EVERYTHING);
   assert(await cluster.leader(rest) !== old);
   await cluster.at(rest[1]).done("withdraw alice 2");
-  await healAndAgree(cluster, 99, { name: old, first });
+  await healAndAgree(cluster, 99, old, first);
 });
 
 processes.test("a follower cut off both ways disturbs no ATM, neither cut off nor when it returns", async (harness) => {
@@ -92,30 +85,28 @@ processes.test("a follower cut off both ways disturbs no ATM, neither cut off no
     cluster.at(other).done("deposit alice 1"),
     saysUnavailable(cluster, lonely),
   ]);
-  await healAndAgree(cluster, 101, { name: lonely, first });
+  await healAndAgree(cluster, 101, lonely, first);
   const after = await cluster.at(leader).done("status");
   assertEquals([after.leader, after.term], [leader, term], "no election was held");
 });
 
-processes.test("a leader whose messages are lost is replaced", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("a leader whose messages are lost is replaced", async (cluster) => {
   const old = await open(cluster);
   const rest = cluster.others(old);
   for (const name of rest) cluster.links.cut(old, name);
   const first = await majorityGoesOn(cluster, rest[0], old);
   await cluster.at(rest[1]).done("withdraw alice 2");
-  await healAndAgree(cluster, 99, { name: old, first });
+  await healAndAgree(cluster, 99, old, first);
 });
 
-processes.test("a leader that gets no messages steps down and is replaced", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("a leader that gets no messages steps down and is replaced", async (cluster) => {
   const old = await open(cluster);
   const rest = cluster.others(old);
   for (const name of rest) cluster.links.cut(name, old);
   const first = await majorityGoesOn(cluster, rest[0], old);
   assert(await cluster.leader(rest) !== old);
   await cluster.at(rest[1]).done("withdraw alice 2");
-  await healAndAgree(cluster, 99, { name: old, first });
+  await healAndAgree(cluster, 99, old, first);
 });
 
 processes.test("of five ATMs split two to three, the leader among the two, the three go on", async (harness) => {
@@ -125,11 +116,10 @@ processes.test("of five ATMs split two to three, the leader among the two, the t
   cluster.links.separate([old, companion], three);
   const first = await majorityGoesOn(cluster, three[0], old);
   for (const name of three) await cluster.at(name).done("deposit alice 1");
-  await healAndAgree(cluster, 104, { name: old, first });
+  await healAndAgree(cluster, 104, old, first);
 });
 
-processes.test("cuts of every kind while money moves: the books agree to the cent", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("cuts of every kind while money moves: the books agree to the cent", async (cluster) => {
   const crowd = await Crowd.start(cluster);
   const isolating: ((leader: string, others: string[]) => void)[] = [
     (leader, others) => cluster.links.separate([leader], others),

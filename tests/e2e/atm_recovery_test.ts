@@ -2,12 +2,12 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { copySync } from "@std/fs";
-import { type Answer, AtmCluster } from "./atm_cluster.ts";
+import { type Answer, AtmCluster, threeAtms } from "./atm_cluster.ts";
 import { Crowd } from "./atm_crowd.ts";
 import { eventually, processes } from "./harness.ts";
 
 function installedSnapshot(cluster: AtmCluster, name: string): boolean {
-  return cluster.process(name).lines("stderr").some((line) => /installed a snapshot/.test(line));
+  return cluster.process(name).text("stderr").includes("installed a snapshot");
 }
 
 /** The members as the leader has them, by name. */
@@ -16,8 +16,7 @@ async function members(cluster: AtmCluster, asked: string): Promise<Record<strin
   return Object.fromEntries(members.map((member: Answer) => [member.name, member]));
 }
 
-processes.test("an ATM that missed a little is level again by log entries", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("an ATM that missed a little is level again by log entries", async (cluster) => {
   const leader = await cluster.leader();
   const [victim, other] = cluster.others(leader);
   await cluster.at(leader).done("deposit alice 1");
@@ -55,8 +54,7 @@ processes.test("an ATM that missed more than the log keeps is level again by a s
   await cluster.agreeOn({ alice: "12.00" }, [victim, other]);
 });
 
-processes.test("a wiped ATM returns as a new identity: learner, then voter; its old self is gone", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("a wiped ATM returns as a new identity: learner, then voter; its old self is gone", async (cluster) => {
   const crowd = await Crowd.start(cluster);
   const leader = await cluster.leader();
   const [victim, other] = cluster.others(leader);
@@ -78,8 +76,7 @@ processes.test("a wiped ATM returns as a new identity: learner, then voter; its 
   await cluster.at(victim).eventually("deposit p1 1");
 });
 
-processes.test("wiped ATMs never help a cluster forget: one that lost its majority's data answers nothing", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("wiped ATMs never help a cluster forget: one that lost its majority's data answers nothing", async (cluster) => {
   await cluster.at("a1").done("deposit alice 100");
   await cluster.level();
   const cluster0 = (await cluster.at("a3").done("status")).cluster;
@@ -90,14 +87,12 @@ processes.test("wiped ATMs never help a cluster forget: one that lost its majori
   }
   // Two blank ATMs are a majority of names, but not of the voters that hold the money.
   for (const name of cluster.names) {
-    const { code } = await cluster.at(name).ask("balance alice");
-    assertEquals(code, "unavailable");
+    assertEquals((await cluster.at(name).ask("balance alice")).code, "unavailable");
   }
   assertEquals((await cluster.at("a3").done("status")).cluster, cluster0);
 });
 
-processes.test("yesterday's copy of a data directory is refused by name, and the others go on", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("yesterday's copy of a data directory is refused by name, and the others go on", async (cluster) => {
   const leader = await cluster.leader();
   const [victim] = cluster.others(leader);
   const { data } = cluster.node(victim);

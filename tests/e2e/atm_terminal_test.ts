@@ -2,7 +2,7 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { AtmCluster } from "./atm_cluster.ts";
-import { eventually, freePort, type Harness, type Running, skippedIf } from "./harness.ts";
+import { eventually, freeAddress, type Harness, type Running, skippedIf } from "./harness.ts";
 import { findScript } from "../programs.ts";
 
 const script = findScript();
@@ -14,7 +14,7 @@ const withTerminal = skippedIf(script === null);
 
 /** A person at a terminal. */
 class Person {
-  private constructor(private readonly process: Running) {}
+  private constructor(readonly process: Running) {}
 
   static sitDown(harness: Harness, words: readonly string[], history = ""): Person {
     const line = `TRILOG_HISTORY=${history} exec ` +
@@ -50,7 +50,9 @@ class Person {
     await this.sees(shown);
   }
 
-  async leaves(): Promise<number> {
+  /** Presses keys that end it; gives its exit status. */
+  async leaves(keys: string): Promise<number> {
+    await this.press(keys);
     return await this.process.status();
   }
 }
@@ -58,24 +60,20 @@ class Person {
 withTerminal.test("a terminal has a prompt, completes commands, recalls lines, and ends with Ctrl-D", async (harness) => {
   const cluster = await AtmCluster.start(harness, 1);
   const words = ["atm", "--connect", cluster.addresses()];
-  const history = `${harness.temporaryDirectory()}/history`;
+  const history = harness.temporaryPath("history");
   const person = Person.sitDown(harness, words, history);
   await person.sees("atm> ");
   await person.types("dep\talice 5\r", "alice 5.00\r\n");
-  await person.press("\x1b[A\r");
-  await person.sees("alice 10.00\r\n");
+  await person.types("\x1b[A\r", "alice 10.00\r\n");
   await person.types("withdraw alice 11\r", "error insufficient_funds: ");
   await person.types("withdraw alice 1\x15deposit alice 0.25\r", "alice 10.25\r\n");
   await person.types("help\r", "move money between two accounts");
-  await person.press("\x04");
   // A failed command does not fail a person who saw it and went on.
-  assertEquals(await person.leaves(), 0);
+  assertEquals(await person.leaves("\x04"), 0);
   const later = Person.sitDown(harness, words, history);
   await later.sees("atm> ");
-  await later.press("\x1b[A\x1b[A\r");
-  await later.sees("alice 10.50\r\n");
-  await later.press("exit\r");
-  assertEquals(await later.leaves(), 0);
+  await later.types("\x1b[A\x1b[A\r", "alice 10.50\r\n");
+  assertEquals(await later.leaves("exit\r"), 0);
 });
 
 withTerminal.test("Ctrl-C gives up a line, and on an empty one ends a terminal with 130", async (harness) => {
@@ -84,8 +82,7 @@ withTerminal.test("Ctrl-C gives up a line, and on an empty one ends a terminal w
   await person.sees("atm> ");
   await person.types("deposit alice 5\x03", "^C");
   await person.types("accounts\r", "no accounts");
-  await person.press("\x03");
-  assertEquals(await person.leaves(), 130);
+  assertEquals(await person.leaves("\x03"), 130);
 });
 
 withTerminal.test("three people at ATMs of their own share a bank, and go on when one's is killed", async (harness) => {
@@ -97,24 +94,21 @@ withTerminal.test("three people at ATMs of their own share a bank, and go on whe
   await people[0].types("deposit alice 5\r", "alice 5.00");
   await people[2].types("withdraw alice 1.50\r", "alice 3.50");
   await people[1].types("balance alice\r", "alice 3.50");
-  await people[2].press("\x03");
-  assertEquals(await people[2].leaves(), 0, `${victim} is a server: it stopped cleanly`);
+  assertEquals(await people[2].leaves("\x03"), 0, `${victim} is a server: it stopped cleanly`);
   await people[0].types("deposit alice 1\r", "alice 4.50");
   await people[1].types("quit\r", "bye");
-  assertEquals(await people[1].leaves(), 0);
+  assertEquals(await people[1].process.status(), 0);
   assertStringIncludes(people[0].screen, "listening on ");
 });
 
 withTerminal.test("a terminal of a lone ATM says which ATM it waits for, and so does a refused command", async (harness) => {
-  const [own, other] = [`127.0.0.1:${freePort()}`, `127.0.0.1:${freePort()}`];
+  const [own, other] = [freeAddress(), freeAddress()];
   const data = harness.temporaryDirectory();
-  const person = Person.sitDown(
-    harness,
-    ["atm", "--id", "a1", "--listen", own, "--peers", `a1=${own},a2=${other}`, "--data", data],
-  );
+  const peers = `a1=${own},a2=${other}`;
+  const words = ["atm", "--id", "a1", "--listen", own, "--peers", peers, "--data", data];
+  const person = Person.sitDown(harness, words);
   const reason = `waiting for a2 at ${other} (`;
   await person.sees(`not in a cluster yet: ${reason}`);
   await person.types("deposit alice 5\r", `this node has not joined a cluster yet, ${reason}`);
-  await person.press("\x04");
-  await person.leaves();
+  await person.leaves("\x04");
 });

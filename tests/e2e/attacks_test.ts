@@ -6,7 +6,7 @@ import { join } from "@std/path";
 import { assertFails, portBlock, processes } from "./harness.ts";
 
 processes.test("attacks: open files, foreign libraries, another role's directory, forged rows", async (harness) => {
-  const data = join(harness.temporaryDirectory(), "data");
+  const data = harness.temporaryPath("data");
   const flags = ["--data", data, "--base-port", String(portBlock()), "--json"];
   // By such a variable a program loads code of others; with a usual umask files are for all.
   const script = `umask 022; export LD_LIBRARY_PATH=/nowhere; exec "$0" up "$@"`;

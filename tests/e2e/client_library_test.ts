@@ -1,9 +1,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { processes } from "./harness.ts";
+import { processes, ROOT } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
-
-const ROOT = join(import.meta.dirname!, "..", "..");
 
 processes.test("the examples of the client library's documentation run against a cluster", async (harness) => {
   const cluster = await QueueCluster.started(harness);
@@ -18,6 +16,6 @@ processes.test("the examples of the client library's documentation run against a
   const output = new TextDecoder().decode(stdout);
   assertEquals(code, 0, output + new TextDecoder().decode(stderr));
   assertStringIncludes(output, "6 passed");
-  const view = JSON.parse(await cluster.done(["group", "describe", "my-consumers", "--json"]));
+  const view = await cluster.json("group", "describe", "my-consumers");
   assertEquals([view.state, view.members], ["empty", []]);
 });

@@ -2,11 +2,10 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { withHarness } from "./harness.ts";
+import { ROOT, withHarness } from "./harness.ts";
 import { findProgram } from "../programs.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
-const ROOT = join(import.meta.dirname!, "..", "..");
 /**
  * A program that has closed its client ends; what a client left open held it for five seconds. It
  * counts that time itself, in ticks of 100 ms: while a busy machine stops it, there are none.

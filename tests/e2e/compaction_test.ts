@@ -1,28 +1,8 @@
 /** Topics that keep the last message of each key, compacted by real brokers. */
 
 import { assert, assertEquals } from "@std/assert";
-import { assertFails, eventually, processes } from "./harness.ts";
-import { QueueCluster } from "./queue_cluster.ts";
-
-interface Read {
-  readonly offset: number;
-  readonly key: string;
-  readonly value: string;
-}
-
-async function readAll(cluster: QueueCluster, topic: string): Promise<Read[]> {
-  const lines = (await cluster.done(["consume", topic, "--json"])).trim().split("\n");
-  return lines.map((line) => JSON.parse(line));
-}
-
-function produce(cluster: QueueCluster, topic: string, lines: readonly string[]): Promise<string> {
-  return cluster.done(["produce", topic, "--key-separator", ":"], `${lines.join("\n")}\n`);
-}
-
-/** What `topic describe` says of the only partition. */
-async function described(cluster: QueueCluster, topic: string) {
-  return JSON.parse(await cluster.done(["topic", "describe", topic, "--json"])).partitions[0];
-}
+import { assertFails, eventually, jsonLines, processes } from "./harness.ts";
+import { asText, QueueCluster } from "./queue_cluster.ts";
 
 processes.test("a compacted topic keeps the last message of each key, though its leader is killed meanwhile", async (harness) => {
   const cluster = await QueueCluster.started(harness, { brokerFlags: ["--log-level", "debug"] });
@@ -30,11 +10,9 @@ processes.test("a compacted topic keeps the last message of each key, though its
   const words = await cluster.done(["topic", "describe", "t"]);
   assert(words.includes("kept: the last message of each key"), words);
   const keys = 20_000;
-  const lines = Array.from(
-    { length: 6 * keys },
-    (_, at) => `k${at % keys}:${at} ${"x".repeat(300)}`,
-  );
-  const produced = produce(cluster, "t", lines);
+  const filling = "x".repeat(300);
+  const lines = Array.from({ length: 6 * keys }, (_, at) => `k${at % keys}:${at} ${filling}`);
+  const produced = cluster.done(["produce", "t", "--key-separator", ":"], asText(lines));
   const compacts = (line: string) => /compacting.*partition=t\/0/.test(line);
   const leader = await eventually("a leader to compact", () => {
     return cluster.brokers.find(({ process }) => process.lines("stderr").some(compacts));
@@ -43,10 +21,10 @@ processes.test("a compacted topic keeps the last message of each key, though its
   cluster.restart(leader);
   await produced;
   await eventually("a compaction of most messages", async () => {
-    const { compacted } = await described(cluster, "t");
+    const { compacted } = (await cluster.json("topic", "describe", "t")).partitions[0];
     return (compacted?.to ?? 0) > 4 * keys;
   }, 120_000);
-  const read = await readAll(cluster, "t");
+  const read = jsonLines(await cluster.done(["consume", "t", "--json"]));
   assert(read.length < 3 * keys, `${read.length} messages are left`);
   for (const { offset, key, value } of read) {
     assertEquals(`${key}:${value}`, lines[offset], `at offset ${offset}`);

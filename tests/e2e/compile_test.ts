@@ -3,9 +3,7 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
-import { processes } from "./harness.ts";
-
-const ROOT = join(import.meta.dirname!, "..", "..");
+import { processes, ROOT } from "./harness.ts";
 
 /** Longest time for a build, on a busy machine. */
 const COMPILE_MS = 300_000;
@@ -27,19 +25,16 @@ processes.test("where deno's compiler fails a file is made that unpacks itself",
   const compile = async (...settings: string[]) => {
     const words = ["env", `DENO=${deno}`, ...settings, "sh", join(copy, "compile.sh")];
     const process = harness.startCommand("sh", join(ROOT, ".ci/newcomer"), ...words);
-    return {
-      code: await process.status(COMPILE_MS),
-      text: process.text("stdout") + process.text("stderr"),
-    };
+    const code = await process.status(COMPILE_MS);
+    return { code, text: process.text("stdout") + process.text("stderr") };
   };
   const made = await compile();
   assertEquals(made.code, 0, made.text);
   assertMatch(made.text, /self-extracting .*the compiler has no base/);
-  const started = harness.startCommand(
-    ...["env", `XDG_CACHE_HOME=${copy}`, join(copy, "dist", "trilog"), "--version"] as const,
-  );
-  assertEquals(await started.status(), 0, started.text("stderr"));
-  assertMatch(started.text("stdout"), /^trilog \d/);
+  const words = [`XDG_CACHE_HOME=${copy}`, join(copy, "dist", "trilog"), "--version"];
+  const started = await harness.runWith("env", words);
+  assertEquals(started.code, 0, started.stderr);
+  assertMatch(started.stdout, /^trilog \d/);
 
   const asked = await compile("DENORT_BIN=/nowhere");
   assertEquals(asked.code, 1);

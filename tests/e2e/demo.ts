@@ -5,10 +5,9 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { join } from "@std/path";
 import { AtmCluster, centsOf } from "./atm_cluster.ts";
 import { eventually, type Harness, nowMs, withHarness } from "./harness.ts";
-import { numberedLines, QueueCluster } from "./queue_cluster.ts";
+import { asText, numberedLines, QueueCluster } from "./queue_cluster.ts";
 
 const LINES = 10_000;
 const LEVELS = ["INFO", "DEBUG", "ERROR"];
@@ -29,19 +28,20 @@ async function showQueue(harness: Harness, say: Say): Promise<void> {
   const cluster = await QueueCluster.started(harness);
   say("a cluster is up: managers m1 m2 m3, brokers b1 b2 b3, a process each");
   await cluster.createTopic("logs");
-  const log = join(harness.temporaryDirectory(), "access.log");
+  const log = harness.temporaryPath("access.log");
   const lines = numberedLines(0, LINES).map((line, at) => `${LEVELS[at % 3]} ${line}`);
-  Deno.writeTextFileSync(log, lines.map((line) => `${line}\n`).join(""));
+  Deno.writeTextFileSync(log, asText(lines));
   say(`topic logs is made; producing ${LINES} lines of ${log}`);
 
   const follower = cluster.start("consume", "logs", "--follow");
   const producer = cluster.start("produce", "logs", "--json");
-  for (let at = 0; at < LINES / 2; at += 100) await writeLines(producer, lines, at);
+  const writeLines = (from: number) => producer.write(asText(lines.slice(from, from + 100)));
+  for (let at = 0; at < LINES / 2; at += 100) await writeLines(at);
   await eventually("some acknowledgements", () => producer.lines("stdout").length > 0);
   const leader = await cluster.leader("logs");
   await leader.process.kill();
   say(`${leader.id}, which leads the partition, is killed (-9) in the middle`);
-  for (let at = LINES / 2; at < LINES; at += 100) await writeLines(producer, lines, at);
+  for (let at = LINES / 2; at < LINES; at += 100) await writeLines(at);
   await producer.endInput();
   assertEquals(await producer.status(), 0);
   say(`all ${producer.lines("stdout").length} lines are acknowledged all the same`);
@@ -54,14 +54,6 @@ async function showQueue(harness: Harness, say: Say): Promise<void> {
   assertEquals((await cluster.done(["consume", "logs"])).split("\n").slice(0, -1), lines);
   say(`${leader.id} is back; a new consumer reads the same ${LINES} lines`);
   await Promise.all(cluster.servers.map(({ process }) => process.terminate()));
-}
-
-async function writeLines(
-  producer: { write(text: string): Promise<void> },
-  lines: readonly string[],
-  from: number,
-): Promise<void> {
-  await producer.write(lines.slice(from, from + 100).map((line) => `${line}\n`).join(""));
 }
 
 async function showBank(harness: Harness, say: Say): Promise<void> {

@@ -2,27 +2,23 @@
 
 import { assert, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, freePort, type Harness, type Running, skippedIf } from "./harness.ts";
+import { eventually, freeAddress, type Harness, onLinux, type Running } from "./harness.ts";
 
 const LIMIT = 200;
 const SILENT = 300;
 const PARTITIONS = 120;
-const onLinux = skippedIf(Deno.build.os !== "linux");
 
 function startLimited(harness: Harness, ...words: string[]): Running {
   const script = `ulimit -n ${LIMIT}; exec "$0" "$@"`;
   return harness.startCommand("sh", "-c", script, harness.binary, ...words);
 }
 
-/** Connects to `port` so many times and says nothing. */
-async function connectSilently(harness: Harness, port: number): Promise<void> {
+/** Connects to `address` so many times and says nothing. */
+async function connectSilently(harness: Harness, address: string): Promise<void> {
+  const port = Number(address.split(":")[1]);
   const open: Deno.TcpConn[] = [];
   harness.defer(() => open.forEach((connection) => connection.close()));
   for (let count = 0; count < SILENT; count += 1) open.push(await Deno.connect({ port }));
-}
-
-function portOf(address: string): number {
-  return Number(address.slice(address.lastIndexOf(":") + 1));
 }
 
 function openFiles({ pid }: Running): number {
@@ -31,32 +27,22 @@ function openFiles({ pid }: Running): number {
 
 onLinux.test("servers with few descriptors host many partitions and outlive silent connections", async (harness) => {
   const root = harness.temporaryDirectory();
-  const [manager, http, ...brokers] = Array.from(
-    { length: 5 },
-    () => `127.0.0.1:${freePort()}`,
-  );
-  const flags = (
-    id: string,
-    listen: string,
-  ) => ["--id", id, "--listen", listen, "--data", join(root, id)];
+  const [manager, http, ...brokers] = Array.from({ length: 5 }, freeAddress);
+  const start = (role: string, id: string, listen: string, ...more: string[]) =>
+    startLimited(harness, role, "--id", id, "--listen", listen, "--data", join(root, id), ...more);
   const startBroker = (id: string, address: string) =>
-    startLimited(harness, "broker", ...flags(id, address), "--managers", manager);
+    start("broker", id, address, "--managers", manager);
   const servers = [
-    startLimited(
-      harness,
-      ...["manager", ...flags("m1", manager), "--peers", `m1=${manager}`, "--http", http],
-    ),
+    start("manager", "m1", manager, "--peers", `m1=${manager}`, "--http", http),
     ...brokers.map((address, at) => startBroker(`b${at + 1}`, address)),
   ];
   const done = (...words: string[]) => harness.done([...words, "--bootstrap", manager], "a\n");
   // These hold their places until the server has waited long enough for their requests.
   await servers[0].line("stderr", /serving HTTP/);
-  await connectSilently(harness, portOf(http));
+  await connectSilently(harness, http);
   const create = () => done("topic", "create", "t", "--partitions", String(PARTITIONS));
   await eventually("a topic is made", create);
-  for (const address of [manager, ...brokers]) {
-    await connectSilently(harness, portOf(address));
-  }
+  for (const address of [manager, ...brokers]) await connectSilently(harness, address);
   await servers[1].line("stderr", /more files than this process may have open.*ulimit -n/);
   await done("produce", "t", "--partition", "7");
   assertStringIncludes(await done("consume", "t", "--partition", "7"), "a");

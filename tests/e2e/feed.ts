@@ -7,7 +7,8 @@ import { numberedLines, type QueueCluster } from "./queue_cluster.ts";
 /** Feeds numbered lines to a producer without a pause, until it is stopped. */
 export class Feed {
   readonly process: Running;
-  private next = 0;
+  /** Lines given to the producer so far. */
+  given = 0;
   private stopping = false;
   private readonly feeding: Promise<void>;
 
@@ -16,11 +17,6 @@ export class Feed {
     this.feeding = this.feed();
     // The end of a producer shows where it is waited for.
     this.feeding.catch(() => {});
-  }
-
-  /** Lines given to the producer so far. */
-  get given(): number {
-    return this.next;
   }
 
   /** Messages acknowledged so far. */
@@ -45,8 +41,8 @@ export class Feed {
 
   private async feed(): Promise<void> {
     while (!this.stopping) {
-      const lines = numberedLines(this.next, 20);
-      this.next += lines.length;
+      const lines = numberedLines(this.given, 20);
+      this.given += lines.length;
       await this.process.write(`${lines.join("\n")}\n`);
       await sleep(2);
     }
@@ -61,12 +57,8 @@ export async function assertComplete(cluster: QueueCluster, given: number): Prom
 }
 
 /** The same for a topic of several partitions: each line once, whatever the order. */
-export async function assertAllThere(
-  cluster: QueueCluster,
-  topic: string,
-  given: number,
-): Promise<void> {
-  const printed = (await cluster.done(["consume", topic])).split("\n").slice(0, -1);
+export async function assertAllThere(cluster: QueueCluster, given: number): Promise<void> {
+  const printed = (await cluster.done(["consume", "t"])).split("\n").slice(0, -1);
   const numberOf = (line: string) => Number(line.slice("line ".length));
   printed.sort((left, right) => numberOf(left) - numberOf(right));
   assertEquals(printed.length, given);

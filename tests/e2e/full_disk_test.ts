@@ -3,15 +3,15 @@
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { SmallDisk } from "../../lib/tools/chaos/small_disk.ts";
-import { eventually, freePort, type Harness, processes, type Running } from "./harness.ts";
+import { eventually, freeAddress, type Harness, processes } from "./harness.ts";
 
 const DISK = "24m";
 const LIMIT = "4MiB";
 const NAMES = ["b1", "b2", "b3"];
 
 /** A small disk for each broker; null, with a word, where nothing may be mounted. */
-async function mountAll(harness: Harness, root: string): Promise<Map<string, SmallDisk> | null> {
-  const disks = new Map<string, SmallDisk>();
+async function mountAll(harness: Harness, root: string): Promise<SmallDisk[] | null> {
+  const disks: SmallDisk[] = [];
   for (const name of NAMES) {
     const directory = join(root, name);
     Deno.mkdirSync(directory);
@@ -21,9 +21,22 @@ async function mountAll(harness: Harness, root: string): Promise<Map<string, Sma
       return null;
     }
     harness.defer(() => disk.unmount());
-    disks.set(name, disk);
+    disks.push(disk);
   }
   return disks;
+}
+
+/** The words that start a manager and the brokers, and clients of them. */
+function plan(harness: Harness, dataOf: (name: string) => string) {
+  const manager = freeAddress();
+  const servers = [
+    ["manager", "--id", "m1", "--listen", manager, "--peers", `m1=${manager}`],
+    ...NAMES.map((id) => ["broker", "--id", id, "--listen", freeAddress(), "--managers", manager]),
+  ].map((words) => [...words, "--data", dataOf(words[2])]);
+  const at = ["--bootstrap", manager];
+  const run = (words: string[], input = "") => harness.run([...words, ...at], input);
+  const done = (words: string[], input = "") => harness.done([...words, ...at], input);
+  return { servers, run, done };
 }
 
 /** So many KiB of messages. */
@@ -36,26 +49,10 @@ processes.test("limits make room on full disks, and a server starts where nothin
   const root = harness.temporaryDirectory();
   const disks = await mountAll(harness, root);
   if (disks === null) return;
-  const manager = `127.0.0.1:${freePort()}`;
-  harness.start(
-    ...["manager", "--id", "m1", "--listen", manager, "--peers", `m1=${manager}`],
-    ...["--data", join(root, "m1")],
-  );
-  const addresses = new Map(NAMES.map((name) => [name, `127.0.0.1:${freePort()}`]));
-  const start = (name: string): Running =>
-    harness.start(
-      ...["broker", "--id", name, "--listen", addresses.get(name)!],
-      ...["--data", join(root, name, "data"), "--managers", manager],
-    );
-  const brokers = new Map(NAMES.map((name) => [name, start(name)]));
-  const run = (words: string[], input = "") =>
-    harness.run([...words, "--bootstrap", manager], input);
-  const done = (words: string[], input = "") =>
-    harness.done([...words, "--bootstrap", manager], input);
-  await eventually(
-    "a topic is made",
-    () => done(["topic", "create", "limited", "--retention-bytes", LIMIT]),
-  );
+  const { servers, run, done } = plan(harness, (name) => join(root, name, "data"));
+  const [, ...brokers] = servers.map((words) => harness.start(...words));
+  const create = ["topic", "create", "limited", "--retention-bytes", LIMIT];
+  await eventually("a topic is made", () => done(create));
   // More than a disk holds.
   await done(["produce", "limited"], messages(30_000));
 
@@ -64,19 +61,20 @@ processes.test("limits make room on full disks, and a server starts where nothin
   await eventually("a sound cluster", () => done(["cluster", "status"]));
   // Retention may yet make room.
   await eventually("full disks", async () => {
-    for (const name of NAMES) disks.get(name)!.fill();
+    for (const disk of disks) disk.fill();
     const refused = await run(["produce", "unlimited", "--timeout", "1s"], messages(500));
     return refused.code !== 0;
   });
-  await brokers.get("b2")!.kill();
-  brokers.set("b2", start("b2"));
-  await brokers.get("b2")!.line("stderr", /registered/);
+  await brokers[1].kill();
+  brokers[1] = harness.start(...servers[2]);
+  await brokers[1].line("stderr", /registered/);
   // Messages that are dropped meanwhile, to make room, are passed over.
   const served = await done(["consume", "limited", "--on-behind", "earliest"]);
   assert(served.length > 0, "what is there is served");
   await done(["topic", "alter", "unlimited", "--retention-bytes", LIMIT]);
   await done(["produce", "unlimited"], "after\n");
-  for (const [name, broker] of brokers) {
+  for (const [at, broker] of brokers.entries()) {
+    const name = NAMES[at];
     assert(!broker.exited, `${name} goes on`);
     await broker.kill();
     const { code, stdout } = await harness.run(["verify", join(root, name, "data")]);
@@ -89,16 +87,8 @@ processes.test("a topic is deleted although nobody has a free byte, also after a
   const disk = await SmallDisk.mount(root, "40m");
   if (typeof disk === "string") return console.log(`not tested: ${disk}`);
   harness.defer(() => disk.unmount());
-  const manager = `127.0.0.1:${freePort()}`;
-  const servers = [
-    ["manager", "--id", "m1", "--listen", manager, "--peers", `m1=${manager}`],
-    ...NAMES.map((id) => {
-      return ["broker", "--id", id, "--listen", `127.0.0.1:${freePort()}`, "--managers", manager];
-    }),
-  ].map((words) => [...words, "--data", join(root, words[2])]);
+  const { servers, run } = plan(harness, (name) => join(root, name));
   const startAll = () => servers.map((words) => harness.start(...words));
-  const run = (words: string[], input = "") =>
-    harness.run([...words, "--bootstrap", manager], input);
   const running = startAll();
   await eventually("a topic is made", async () => (await run(["topic", "create", "t"])).code === 0);
   await run(["produce", "t", "--timeout", "2s"], messages(20_000));

@@ -13,18 +13,10 @@ import { QueueCluster } from "./queue_cluster.ts";
 
 const PARTITIONS = 12;
 
-interface Crowd {
-  readonly cluster: QueueCluster;
-  readonly feeds: readonly Feed[];
-  /** All members that ever joined, and the present ones. */
-  readonly all: Member[];
-  readonly present: Member[];
-  join(): void;
-}
-
 /** `flags`: of each member. */
-async function crowd(harness: Harness, ...flags: string[]): Promise<Crowd> {
+async function crowd(harness: Harness, ...flags: string[]) {
   const cluster = await QueueCluster.withTopic(harness, PARTITIONS);
+  // All members that ever joined, and the present ones.
   const all: Member[] = [];
   const present: Member[] = [];
   const join = () => {
@@ -32,21 +24,20 @@ async function crowd(harness: Harness, ...flags: string[]): Promise<Crowd> {
     all.push(member);
     present.push(member);
   };
-  return { cluster, feeds: [new Feed(cluster, "t"), new Feed(cluster, "t")], all, present, join };
-}
-
-/** Ends the feeds and waits until the group has all that they gave; gives how many that is. */
-async function allConsumed({ cluster, feeds, all }: Crowd): Promise<number> {
-  for (const feed of feeds) await feed.finish();
-  const given = feeds.reduce((sum, feed) => sum + feed.given, 0);
-  await eventually("every message to be printed", () => new Tally(all).distinct === given);
-  await allCommitted(cluster, "g");
-  return given;
+  const feeds = [new Feed(cluster, "t"), new Feed(cluster, "t")];
+  /** Ends the feeds and waits until the group has all that they gave; gives how many that is. */
+  const allConsumed = async () => {
+    for (const feed of feeds) await feed.finish();
+    const given = feeds.reduce((sum, feed) => sum + feed.given, 0);
+    await eventually("every message to be printed", () => new Tally(all).distinct === given);
+    await allCommitted(cluster, "g");
+    return given;
+  };
+  return { cluster, all, present, join, allConsumed };
 }
 
 processes.test("five consumers come and go while producers run: each message exactly once and in order", async (harness) => {
-  const everything = await crowd(harness);
-  const { cluster, present, all, join } = everything;
+  const { cluster, present, all, join, allConsumed } = await crowd(harness);
   join();
   await settled(cluster, "g", 1);
   for (let at = 0; at < 4; at += 1) {
@@ -64,7 +55,7 @@ processes.test("five consumers come and go while producers run: each message exa
   }
   await settled(cluster, "g", 5);
   await eventually("a part for each member", () => all.every(({ count }) => count > 0));
-  const given = await allConsumed(everything);
+  const given = await allConsumed();
   for (const member of present) await member.leave();
   const tally = new Tally(all);
   assertEquals([tally.distinct, tally.repeated], [given, []]);
@@ -72,8 +63,11 @@ processes.test("five consumers come and go while producers run: each message exa
 });
 
 processes.test("consumers are killed and paused while producers run: nothing is skipped", async (harness) => {
-  const everything = await crowd(harness, "--session-timeout", "3s");
-  const { cluster, present, all, join } = everything;
+  const { cluster, present, all, join, allConsumed } = await crowd(
+    harness,
+    "--session-timeout",
+    "3s",
+  );
   for (let at = 0; at < 5; at += 1) join();
   await settled(cluster, "g", 5);
   for (let round = 0; round < 3; round += 1) {
@@ -85,8 +79,7 @@ processes.test("consumers are killed and paused while producers run: nothing is 
     present[0].process.signal("SIGCONT");
   }
   await settled(cluster, "g", 5);
-  const given = await allConsumed(everything);
-  const tally = new Tally(all);
-  assertEquals(tally.distinct, given);
+  const given = await allConsumed();
+  assertEquals(new Tally(all).distinct, given);
   for (const member of present) await member.leave();
 });

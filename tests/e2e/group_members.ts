@@ -1,6 +1,6 @@
 /** Members of a consumer group as real processes, and what they printed. */
 
-import { join } from "@std/path";
+import { assertEquals } from "@std/assert";
 import { eventually, type Harness, type Running } from "./harness.ts";
 import type { QueueCluster } from "./queue_cluster.ts";
 
@@ -21,10 +21,7 @@ export class Member {
   constructor(readonly process: Running, private readonly lines: () => readonly string[]) {}
 
   get printed(): readonly Printed[] {
-    const lines = this.lines();
-    for (let at = this.parsed.length; at < lines.length; at += 1) {
-      this.parsed.push(JSON.parse(lines[at]));
-    }
+    for (const line of this.lines().slice(this.parsed.length)) this.parsed.push(JSON.parse(line));
     return this.parsed;
   }
 
@@ -34,13 +31,7 @@ export class Member {
 
   /** Ctrl-C: it commits what it has printed and leaves. */
   async leave(): Promise<void> {
-    this.process.signal("SIGINT");
-    const status = await this.process.status();
-    if (status !== 130) throw new Error(`consume ended with ${status}: ${this.errors}`);
-  }
-
-  private get errors(): string {
-    return this.process.text("stderr");
+    assertEquals(await this.process.interrupt(), 130, this.process.text("stderr"));
   }
 }
 
@@ -60,7 +51,7 @@ export function memberWithFile(
   group: string,
   ...flags: string[]
 ): Member {
-  const path = join(harness.temporaryDirectory(), "printed");
+  const path = harness.temporaryPath("printed");
   Deno.writeTextFileSync(path, "");
   const words = [harness.binary, ...wordsOf(topic, group, flags), "--bootstrap", bootstrap];
   const process = harness.startCommand("sh", "-c", 'exec "$@" > "$0"', path, ...words);
@@ -88,7 +79,7 @@ export interface GroupView {
 }
 
 export async function describeGroup(cluster: QueueCluster, group: string): Promise<GroupView> {
-  return JSON.parse(await cluster.done(["group", "describe", group, "--json"]));
+  return await cluster.json("group", "describe", group);
 }
 
 export async function allCommitted(cluster: QueueCluster, group: string): Promise<void> {
@@ -99,11 +90,7 @@ export async function allCommitted(cluster: QueueCluster, group: string): Promis
 }
 
 /** Waits until the group has that many members and every partition its owner. */
-export async function settled(
-  cluster: QueueCluster,
-  group: string,
-  members: number,
-): Promise<GroupView> {
+export async function settled(cluster: QueueCluster, group: string, members: number) {
   return await eventually(`${members} members of ${group} to share its partitions`, async () => {
     const view = await describeGroup(cluster, group);
     const owners = new Set(view.partitions.map(({ owner }) => owner));

@@ -17,12 +17,7 @@ const test = sharedCluster();
 const SHORT_SESSION = ["--session-timeout", "5s"];
 
 /** Messages in every partition alike: `count` lines for each. */
-async function produce(
-  cluster: QueueCluster,
-  topic: string,
-  partitions: number,
-  count: number,
-): Promise<void> {
+async function produce(cluster: QueueCluster, topic: string, partitions: number, count: number) {
   const messages = numberedLines(0, count).flatMap((value) =>
     Array.from({ length: partitions }, (_, partition) => ({ value, partition }))
   );
@@ -30,41 +25,31 @@ async function produce(
   await cluster.done(["produce", topic, "--input", "json"], input);
 }
 
-function lines(text: string): string[] {
-  return text.split("\n").slice(0, -1);
-}
-
 test("a group goes on where it was, shows its lag, and is reset while no member is active", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic, 3);
   await produce(cluster, topic, 3, 100);
   const consume = async (...flags: string[]) =>
-    lines(await cluster.done(["consume", topic, "--group", group, ...flags]));
+    (await cluster.done(["consume", topic, "--group", group, ...flags])).split("\n").slice(0, -1);
   assertEquals((await consume("--max", "30")).length, 30);
   assertEquals((await consume()).length, 270);
   assertEquals(await consume(), []);
   await produce(cluster, topic, 3, 5);
   let view = await describeGroup(cluster, group);
   assertEquals(view.state, "empty");
-  assertEquals(view.partitions.map(({ committed, end, lag }) => [committed, end, lag]), [
-    [100, 105, 5],
-    [100, 105, 5],
-    [100, 105, 5],
-  ]);
+  const positions = view.partitions.map(({ committed, end, lag }) => [committed, end, lag]);
+  assertEquals(positions, [[100, 105, 5], [100, 105, 5], [100, 105, 5]]);
   assertStringIncludes(await cluster.done(["group", "describe", group]), "15 messages behind");
   const reset = ["group", "reset", group, "--topic", topic, "--to"];
-  await cluster.done([...reset, "90"]);
-  assertEquals((await consume()).length, 45);
+  /** Messages that the group gets after a reset. */
+  const after = async (to: string) => {
+    await cluster.done([...reset, to]);
+    return (await consume()).length;
+  };
+  assertEquals([await after("90"), await after("earliest")], [45, 315]);
   await cluster.done([...reset, "earliest"]);
-  assertEquals((await consume()).length, 315);
-  await cluster.done([...reset, "earliest"]);
-  await cluster.done([...reset, "latest"]);
-  assertEquals(await consume(), []);
-  await cluster.done([...reset, "2000-01-01T00:00Z"]);
-  assertEquals((await consume()).length, 315);
-  await cluster.done([...reset, "2200-01-01T00:00Z"]);
-  assertEquals(await consume(), []);
-  await cluster.done([...reset, "-5"]);
-  assertEquals((await consume()).length, 15);
+  assertEquals(await after("latest"), 0);
+  assertEquals([await after("2000-01-01T00:00Z"), await after("2200-01-01T00:00Z")], [315, 0]);
+  assertEquals(await after("-5"), 15);
   await cluster.done([...reset.slice(0, -1), "--by", "-2", "--partition", "1"]);
   assertEquals((await consume()).length, 2);
   assertFails(await cluster.run([...reset, "106"]), 1, "offset_out_of_range");
@@ -77,12 +62,8 @@ test("a group goes on where it was, shows its lag, and is reset while no member 
   assertStringIncludes(await cluster.done(["group", "list"]), "stable");
   await member.leave();
   await cluster.done([...reset, "earliest"]);
-  const times = await cluster.done([...reset, "2020-01-01T00:00:00Z", "--json"]);
-  assertEquals(JSON.parse(times).partitions.map(({ offset }: { offset: number }) => offset), [
-    0,
-    0,
-    0,
-  ]);
+  const { partitions } = await cluster.json(...reset, "2020-01-01T00:00:00Z");
+  assertEquals(partitions.map(({ offset }: { offset: number }) => offset), [0, 0, 0]);
   assertEquals((await consume()).length, 315);
   await cluster.done(["group", "delete", group]);
   assertEquals((await consume()).length, 315, "a new group of the name begins at the start");

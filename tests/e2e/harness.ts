@@ -9,9 +9,9 @@ import { join } from "@std/path";
 import { eventually, nowMs, PATIENCE_MS } from "./waiting.ts";
 
 export { eventually, nowMs, PATIENCE_MS, sleep } from "./waiting.ts";
-export { freePort, portBlock } from "./ports.ts";
+export { freeAddress, freePort, portBlock } from "./ports.ts";
 
-const ROOT = join(import.meta.dirname!, "..", "..");
+export const ROOT = join(import.meta.dirname!, "..", "..");
 
 let built: Promise<string> | null = null;
 
@@ -30,27 +30,18 @@ async function build(): Promise<string> {
   if (existsSync(path) && (Deno.statSync(path).mtime?.getTime() ?? 0) > newestSourceMs()) {
     return path;
   }
-  const { code, stderr } = await new Deno.Command("sh", {
-    args: [join(ROOT, "compile.sh")],
-    env: { DENO: Deno.execPath() },
-    stdin: "null",
-    stdout: "null",
-    stderr: "piped",
-  }).output();
+  const options = { args: [join(ROOT, "compile.sh")], env: { DENO: Deno.execPath() } };
+  const { code, stderr } = await new Deno.Command("sh", { ...options, stdin: "null" }).output();
   if (code !== 0) throw new Error(`compile.sh failed: ${new TextDecoder().decode(stderr)}`);
   return path;
 }
 
 function newestSourceMs(): number {
-  let newest = 0;
-  const see = (path: string) => {
-    newest = Math.max(newest, Deno.statSync(path).mtime?.getTime() ?? 0);
-  };
-  for (const file of ["main.ts", "deno.json", "deno.lock", "compile.sh"]) see(join(ROOT, file));
+  const files = ["main.ts", "deno.json", "deno.lock", "compile.sh"].map((file) => join(ROOT, file));
   for (const folder of ["lib", "cmd", "tests/scenarios", "docs/course"]) {
-    for (const { path } of walkSync(join(ROOT, folder), { includeDirs: false })) see(path);
+    for (const { path } of walkSync(join(ROOT, folder), { includeDirs: false })) files.push(path);
   }
-  return newest;
+  return Math.max(...files.map((path) => Deno.statSync(path).mtime?.getTime() ?? 0));
 }
 
 /** Lines that a process wrote to one of its streams, and those that wait for them. */
@@ -104,13 +95,8 @@ export class Running {
     const env = { TRILOG_HISTORY: "" };
     this.child = new Deno.Command(command, { args: [...args], ...options, env }).spawn();
     this.input = this.child.stdin.getWriter();
-    this.logs = {
-      stdout: new LineLog(this.child.stdout),
-      stderr: new LineLog(this.child.stderr),
-    };
-    void this.child.status.then(() => {
-      this.exited = true;
-    });
+    this.logs = { stdout: new LineLog(this.child.stdout), stderr: new LineLog(this.child.stderr) };
+    void this.child.status.then(() => this.exited = true);
   }
 
   get pid(): number {
@@ -184,7 +170,7 @@ export class Running {
   async status(patienceMs: number = PATIENCE_MS): Promise<number> {
     const status = await within(patienceMs, this.child.status);
     if (status === null) throw new Error(`trilog ${this.args.join(" ")} does not end`);
-    await eventually("the end of its output", () => this.drained());
+    await this.drained();
     return status.code;
   }
 
@@ -193,8 +179,15 @@ export class Running {
     assertFails({ code: await this.status(), stderr: this.text("stderr") }, status, words);
   }
 
-  private drained(): boolean {
-    return this.logs.stdout.ended && this.logs.stderr.ended;
+  private async drained(): Promise<void> {
+    const { stdout, stderr } = this.logs;
+    await eventually("the end of its output", () => stdout.ended && stderr.ended);
+  }
+
+  /** Ctrl-C; gives its exit status. */
+  interrupt(): Promise<number> {
+    this.signal("SIGINT");
+    return this.status();
   }
 
   /** Asks it to stop, as SIGTERM does, and gives its exit status. */
@@ -208,21 +201,15 @@ export class Running {
   async dispose(): Promise<void> {
     if (!this.exited) await this.kill();
     await this.input.close().catch(() => {});
-    await eventually("the end of its output", () => this.drained());
+    await this.drained();
   }
 }
 
 /** `promise`, or null when it takes longer. */
-async function within<T>(delayMs: number, promise: Promise<T>): Promise<T | null> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const late = new Promise<null>((resolve) => {
-    timer = setTimeout(() => resolve(null), delayMs);
-  });
-  try {
-    return await Promise.race([promise, late]);
-  } finally {
-    clearTimeout(timer);
-  }
+function within<T>(delayMs: number, promise: Promise<T>): Promise<T | null> {
+  const late = Promise.withResolvers<null>();
+  const timer = setTimeout(() => late.resolve(null), delayMs);
+  return Promise.race([promise, late.promise]).finally(() => clearTimeout(timer));
 }
 
 export interface Finished {
@@ -288,6 +275,11 @@ export class Harness {
     return directory;
   }
 
+  /** The path of a file or directory that is not there yet. */
+  temporaryPath(name: string): string {
+    return join(this.temporaryDirectory(), name);
+  }
+
   /** Has something closed at the end. */
   defer(close: () => Promise<void> | void): void {
     this.closers.push(close);
@@ -337,3 +329,27 @@ export function skippedIf(ignore: boolean) {
 }
 
 export const processes = skippedIf(false);
+export const onLinux = skippedIf(Deno.build.os !== "linux");
+
+/** Declares tests that each begin with what `start` makes. */
+export function startingWith<T>(start: (harness: Harness) => Promise<T>) {
+  return {
+    test(name: string, run: (started: T, harness: Harness) => Promise<void>): void {
+      processes.test(name, async (harness) => await run(await start(harness), harness));
+    },
+  };
+}
+
+/** What a command has printed with `--json`. */
+export function jsonLines(text: string) {
+  return text.trimEnd().split("\n").map((line) => JSON.parse(line));
+}
+
+export function isRunning(pid: number): boolean {
+  try {
+    Deno.kill(pid, "SIGCONT");
+    return true;
+  } catch {
+    return false;
+  }
+}

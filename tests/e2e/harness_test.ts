@@ -3,13 +3,16 @@ import { encode } from "@std/msgpack";
 import { eventually, freePort, Running, sleep } from "./harness.ts";
 import { Links } from "../../lib/tools/chaos/links.ts";
 
-/** The first frame that a node of this name sends. */
-function hello(name: string): Uint8Array {
-  const payload = encode(["trilog", 1, null, null, name, 0, 0, "", null]);
+/** Dials `address` as node a does: its first frame names it. */
+async function dial(address: string): Promise<Deno.Conn> {
+  const payload = encode(["trilog", 1, null, null, "a", 0, 0, "", null]);
   const frame = new Uint8Array(4 + payload.length);
   new DataView(frame.buffer).setUint32(0, payload.length);
   frame.set(payload, 4);
-  return frame;
+  const [hostname, port] = address.split(":");
+  const connection = await Deno.connect({ hostname, port: Number(port) });
+  await connection.write(frame);
+  return connection;
 }
 
 /** Collects what arrives on a connection. */
@@ -43,9 +46,7 @@ class Ear {
 Deno.test("a cut link holds what is sent that way, passes the other way, and delivers when healed", async () => {
   const node = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const links = new Links();
-  const [hostname, port] = links.add("b", node.addr.port).split(":");
-  const dialled = await Deno.connect({ hostname, port: Number(port) });
-  await dialled.write(hello("a"));
+  const dialled = await dial(links.add("b", node.addr.port));
   const accepted = await node.accept();
   const atNode = new Ear(accepted);
   const atDialler = new Ear(dialled);
@@ -77,15 +78,12 @@ Deno.test("a cut link holds what is sent that way, passes the other way, and del
 Deno.test("a new connection over a cut link reaches no server until the link is healed", async () => {
   const node = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const links = new Links();
-  const [hostname, port] = links.add("b", node.addr.port).split(":");
+  const address = links.add("b", node.addr.port);
   links.cut("a", "b");
-  const dialled = await Deno.connect({ hostname, port: Number(port) });
-  await dialled.write(hello("a"));
+  const dialled = await dial(address);
   const accepted = node.accept();
   let reached = false;
-  void accepted.then(() => {
-    reached = true;
-  });
+  void accepted.then(() => reached = true);
   await sleep(50);
   assertEquals(reached, false);
   links.heal();
@@ -97,9 +95,7 @@ Deno.test("a new connection over a cut link reaches no server until the link is 
 
 Deno.test("a proxy before a dead node closes what dials it", async () => {
   const links = new Links();
-  const [hostname, port] = links.add("b", freePort()).split(":");
-  const dialled = await Deno.connect({ hostname, port: Number(port) });
-  await dialled.write(hello("a"));
+  const dialled = await dial(links.add("b", freePort()));
   const ear = new Ear(dialled);
   await eventually("the end", () => ear.ended, 5_000);
   dialled.close();

@@ -1,15 +1,10 @@
 import { assert, assertEquals } from "@std/assert";
-import { join } from "@std/path";
 import { type Answered, ask, PersistentClient } from "./http_client.ts";
-import { assertFails, eventually, freePort, processes } from "./harness.ts";
+import { assertFails, eventually, freeAddress, processes } from "./harness.ts";
 import { QueueCluster, type Server } from "./queue_cluster.ts";
 import { sharedCluster } from "./shared_cluster.ts";
 
 const test = sharedCluster({ http: true });
-
-function addressesOf(cluster: QueueCluster): string[] {
-  return cluster.managers.map(({ http }) => http!);
-}
 
 /** The answer, which must be a success. */
 async function done(server: Server, line: string, parameters?: object): Promise<Answered> {
@@ -19,21 +14,10 @@ async function done(server: Server, line: string, parameters?: object): Promise<
 }
 
 /** Demands a failure with this HTTP status and code. */
-async function refuses(
-  http: number,
-  code: string,
-  server: Server,
-  line: string,
-  parameters?: object,
-): Promise<void> {
-  const answer = await ask(server.http!, line, parameters);
-  const { status, message } = answer;
-  assertEquals([answer.http, answer.code, status, typeof message], [
-    http,
-    code,
-    "failure",
-    "string",
-  ]);
+async function refuses(http: number, code: string, server: Server, line: string, body?: object) {
+  const answer = await ask(server.http!, line, body);
+  assertEquals([answer.http, answer.code], [http, code]);
+  assertEquals([answer.status, typeof answer.message], ["failure", "string"]);
 }
 
 test("every route answers on each of the managers, and each sees what another did", async ({ cluster }) => {
@@ -44,9 +28,8 @@ test("every route answers on each of the managers, and each sees what another di
     await done(manager, "POST /topics", { name: topic, number_of_partitions: 2 });
     await refuses(409, "topic_exists", others[0], "POST /topics", { name: topic });
     assert((await done(others[0], "GET /topics")).topics.includes(topic));
-    const { producer_id, partition_count } = await done(manager, "POST /producer/register", {
-      topic,
-    });
+    const registered = await done(manager, "POST /producer/register", { topic });
+    const { producer_id, partition_count } = registered;
     assertEquals(partition_count, 2);
     const { consumer_id } = await done(others[0], "POST /consumer/register", { topic });
     const places = [];
@@ -79,13 +62,9 @@ test("failures have a code and a status, and no client can harm a manager", asyn
   const [manager, other] = cluster.managers;
   const { producer_id } = await done(manager, "POST /producer/register", { topic });
   await done(manager, "POST /topics", { name: `${topic}-other` });
+  const usual = { topic, producer_id, message: "m" };
   const produce = (http: number, code: string, more: object) =>
-    refuses(http, code, other, "POST /producer/produce", {
-      topic,
-      producer_id,
-      message: "m",
-      ...more,
-    });
+    refuses(http, code, other, "POST /producer/produce", { ...usual, ...more });
   await produce(400, "wrong_topic", { topic: `${topic}-other` });
   await produce(404, "no_such_topic", { topic: "none" });
   await produce(404, "no_such_producer", { producer_id: 99 });
@@ -93,9 +72,8 @@ test("failures have a code and a status, and no client can harm a manager", asyn
   await produce(400, "invalid_argument", { message: 7 });
   await produce(413, "message_too_large", { message: "x".repeat(1_100_000) });
   // Only announced: to a client that is still sending, the reset may come before the answer.
-  const huge = await ask(other.http!, "POST /producer/produce", {}, {
-    "content-length": "3000000",
-  });
+  const announced = { "content-length": "3000000" };
+  const huge = await ask(other.http!, "POST /producer/produce", {}, announced);
   assertEquals([huge.http, huge.code], [413, "message_too_large"]);
   await refuses(404, "no_such_topic", other, "POST /consumer/register", { topic: "none" });
   await refuses(400, "invalid_topic", other, "POST /topics", { name: "../x" });
@@ -127,7 +105,7 @@ async function assertServersShown(cluster: QueueCluster, manager: Server): Promi
 processes.test("the servers are shown, and metrics count what happened", async (harness) => {
   const cluster = await QueueCluster.started(harness, { http: true });
   const { managers } = cluster;
-  const client = new PersistentClient(addressesOf(cluster));
+  const client = new PersistentClient(managers.map(({ http }) => http!));
   const topic = "t";
   const { producer_id } = await client.done("POST /producer/register", { topic });
   for (const message of "01234") {
@@ -202,18 +180,14 @@ processes.test("without a quorum of managers writes get 503, and stale reads go 
     "the topic to be known everywhere",
     async () => (await ask(manager.http!, "GET /topics?stale=true")).topics.includes("t"),
   );
-  await Promise.all(others.map(({ process }) => process.kill()));
-  const answer = await ask(manager.http!, "POST /topics", { name: "u" });
-  assertEquals([answer.http, answer.status, answer.headers["retry-after"]], [
-    503,
-    "failure",
-    "1",
-  ]);
+  await cluster.kill(...others);
+  const { http, status, headers } = await ask(manager.http!, "POST /topics", { name: "u" });
+  assertEquals([http, status, headers["retry-after"]], [503, "failure", "1"]);
   const health = await ask(manager.http!, "GET /health");
   assertEquals([health.http, health.live, health.ready], [503, true, false]);
   assertEquals((await ask(manager.http!, "GET /health/live")).http, 200);
   assertEquals((await ask(manager.http!, "GET /topics?stale=true")).topics, ["t"]);
-  for (const other of others) cluster.restart(other);
+  cluster.restart(...others);
   await eventually("writes to go on", async () => {
     const { http } = await ask(manager.http!, "POST /topics", { name: "v" });
     return http === 200 || http === 409;
@@ -222,15 +196,10 @@ processes.test("without a quorum of managers writes get 503, and stale reads go 
 });
 
 processes.test("with a token every request needs it but a probe of health", async (harness) => {
-  const file = join(harness.temporaryDirectory(), "token");
+  const file = harness.temporaryPath("token");
   Deno.writeTextFileSync(file, "s3cret\n", { mode: 0o600 });
-  const flags = ["--token-file", file];
-  const cluster = new QueueCluster(harness, {
-    http: true,
-    managers: 1,
-    brokers: 0,
-    managerFlags: flags,
-  });
+  const managerFlags = ["--token-file", file];
+  const cluster = new QueueCluster(harness, { http: true, managers: 1, brokers: 0, managerFlags });
   const [manager] = cluster.managers;
   const { stdout } = await harness.run(["token", "client", "--token-file", file]);
   const right = { authorization: `Bearer ${stdout.trim()}` };
@@ -250,7 +219,7 @@ processes.test("with a token every request needs it but a probe of health", asyn
 });
 
 processes.test("an HTTP port that others can reach needs a token, one that is taken ends the manager", async (harness) => {
-  const address = `127.0.0.1:${freePort()}`;
+  const address = freeAddress();
   const words = ["manager", "--id", "m1", "--listen", address, "--peers", `m1=${address}`];
   const start = (http: string) =>
     harness.run([...words, "--data", harness.temporaryDirectory(), "--http", http]);
@@ -262,16 +231,13 @@ processes.test("an HTTP port that others can reach needs a token, one that is ta
 });
 
 processes.test("a broker with --http is ready when it is registered, and one with a taken name is not", async (harness) => {
-  const [own, twins] = [freePort(), freePort()].map((port) => `127.0.0.1:${port}`);
-  const cluster = new QueueCluster(harness, {
-    managers: 1,
-    brokers: 1,
-    brokerFlags: ["--http", own],
-  });
+  const [own, twins] = [freeAddress(), freeAddress()];
+  const brokerFlags = ["--http", own];
+  const cluster = new QueueCluster(harness, { managers: 1, brokers: 1, brokerFlags });
   const isWell = (http: string, line: string) =>
     eventually(line, async () => (await ask(http, line).catch(() => null))?.ready || null);
   await isWell(own, "GET /health/ready");
-  const place = ["--listen", `127.0.0.1:${freePort()}`, "--data", harness.temporaryDirectory()];
+  const place = ["--listen", freeAddress(), "--data", harness.temporaryDirectory()];
   harness.start("broker", "--id", "b1", ...place, "--managers", cluster.bootstrap, "--http", twins);
   await isWell(twins, "GET /health");
   assertEquals((await ask(twins, "GET /health/ready")).http, 503);

@@ -1,13 +1,16 @@
 import { assert, assertEquals } from "@std/assert";
 import { ask, PersistentClient } from "./http_client.ts";
-import { eventually, processes, sleep } from "./harness.ts";
-import { QueueCluster, type Server } from "./queue_cluster.ts";
+import { eventually, processes, sleep, startingWith } from "./harness.ts";
+import { QueueCluster } from "./queue_cluster.ts";
 
 const topic = "t";
 
+type Consumed = { message: string; partition: number; offset: number };
+
 /** One message after the other, each request under an id of its own and repeated as it must be. */
 class Course {
-  readonly consumed: { message: string; partition: number; offset: number }[] = [];
+  readonly consumed: Consumed[] = [];
+  readonly messages: string[] = [];
   private requests = 0;
 
   constructor(
@@ -16,18 +19,29 @@ class Course {
     private readonly consumer: number,
   ) {}
 
-  async produce(message: string): Promise<void> {
-    const { producer: producer_id } = this;
-    const parameters = { topic, producer_id, message, request_id: this.newId() };
+  /** Produces so many messages, then consumes so many. */
+  async step(produced: number, consumed: number): Promise<void> {
+    for (let at = 0; at < produced; at += 1) await this.produce(`m${this.messages.length}`);
+    for (let at = 0; at < consumed; at += 1) assert(await this.consume() !== null);
+  }
+
+  /** Consumes the rest, and demands that each message has come once. */
+  async finish(): Promise<void> {
+    while (await this.consume() !== null);
+    assertExact(this.consumed, this.messages);
+  }
+
+  private async produce(message: string): Promise<void> {
+    this.messages.push(message);
+    const parameters = { topic, producer_id: this.producer, message, request_id: this.newId() };
     const first = await this.client.done("POST /producer/produce", parameters);
     const again = await this.client.done("POST /producer/produce", parameters);
     assertEquals([again.partition, again.offset], [first.partition, first.offset]);
   }
 
   /** The next message, asked for twice. */
-  async consume(): Promise<string | null> {
-    const { consumer: consumer_id } = this;
-    const parameters = { topic, consumer_id, request_id: this.newId() };
+  private async consume(): Promise<string | null> {
+    const parameters = { topic, consumer_id: this.consumer, request_id: this.newId() };
     const first = await this.client.done("GET /consumer/consume", parameters);
     const again = await this.client.done("GET /consumer/consume", parameters);
     const { message, partition, offset } = first;
@@ -42,21 +56,18 @@ class Course {
   }
 }
 
-async function begin(cluster: QueueCluster): Promise<Course> {
-  await cluster.ready();
+const withCourse = startingWith(async (harness) => {
+  const cluster = await QueueCluster.started(harness, { http: true });
   const client = new PersistentClient(cluster.managers.map(({ http }) => http!));
   await client.done("POST /topics", { name: topic, number_of_partitions: 2 });
   const named = (request_id: string) => ({ topic, request_id });
   const { producer_id } = await client.done("POST /producer/register", named("producer"));
   const { consumer_id } = await client.done("POST /consumer/register", named("consumer"));
-  return new Course(client, producer_id, consumer_id);
-}
+  return { cluster, course: new Course(client, producer_id, consumer_id) };
+});
 
 /** Each message once, in the order of each partition. */
-function assertExact(
-  consumed: readonly { message: string; partition: number; offset: number }[],
-  messages: readonly string[],
-): void {
+function assertExact(consumed: readonly Consumed[], messages: readonly string[]): void {
   assertEquals(consumed.map(({ message }) => message).sort(), [...messages].sort());
   for (const wanted of [0, 1]) {
     const part = consumed.filter(({ partition }) => partition === wanted);
@@ -64,53 +75,32 @@ function assertExact(
   }
 }
 
-processes.test("kill -9 of any manager or broker between requests loses and repeats nothing", async (harness) => {
-  const cluster = new QueueCluster(harness, { http: true });
-  const course = await begin(cluster);
-  const messages: string[] = [];
-  const step = async () => {
-    for (let at = 0; at < 3; at += 1) {
-      messages.push(`m${messages.length}`);
-      await course.produce(messages.at(-1)!);
-    }
-    for (let at = 0; at < 2; at += 1) assert((await course.consume()) !== null);
-  };
+withCourse.test("kill -9 of any manager or broker between requests loses and repeats nothing", async ({ cluster, course }) => {
+  const step = () => course.step(3, 2);
   await step();
-  const victims: Server[] = [...cluster.managers, ...cluster.brokers];
-  for (const victim of victims) {
+  for (const victim of cluster.servers) {
     await victim.process.kill();
     await step();
-    cluster.restart(victim);
-    await victim.process.line("stderr", /^listening on/);
+    await cluster.restarted(victim);
     await cluster.ready();
     await step();
   }
-  while (await course.consume() !== null);
-  assertExact(course.consumed, messages);
+  await course.finish();
 });
 
-processes.test("servers that are stopped for a while (SIGSTOP) lose and repeat no message", async (harness) => {
-  const cluster = new QueueCluster(harness, { http: true });
-  const course = await begin(cluster);
-  const messages: string[] = [];
-  const step = async () => {
-    messages.push(`m${messages.length}`, `m${messages.length + 1}`);
-    for (const message of messages.slice(-2)) await course.produce(message);
-    assert((await course.consume()) !== null);
-  };
+withCourse.test("servers that are stopped for a while (SIGSTOP) lose and repeat no message", async ({ cluster, course }) => {
+  const step = () => course.step(2, 1);
   await step();
   // The client talks to the first manager: another one leads, or only follows.
   const [, ...managers] = cluster.managers;
-  for (
-    const victim of [await cluster.leader(topic), await cluster.leader(topic, 1), ...managers]
-  ) {
+  const leaders = [await cluster.leader(topic), await cluster.leader(topic, 1)];
+  for (const victim of [...leaders, ...managers]) {
     victim.process.signal("SIGSTOP");
     await step();
     victim.process.signal("SIGCONT");
     await step();
   }
-  while (await course.consume() !== null);
-  assertExact(course.consumed, messages);
+  await course.finish();
 });
 
 processes.test("an impatient client that turns from manager to manager sees each message once", async (harness) => {
@@ -136,7 +126,7 @@ processes.test("an impatient client that turns from manager to manager sees each
       await sleep(100);
     }
   })();
-  const consumed: { message: string; partition: number; offset: number }[] = [];
+  const consumed: Consumed[] = [];
   try {
     for (let request = 0;; request += 1) {
       const parameters = { topic, consumer_id, request_id: `${request}` };
@@ -152,28 +142,19 @@ processes.test("an impatient client that turns from manager to manager sees each
   assertExact(consumed, messages);
 });
 
-processes.test("registrations, offsets and messages survive kill -9 of everything at once", async (harness) => {
-  const cluster = new QueueCluster(harness, { http: true });
-  const course = await begin(cluster);
-  const messages = ["a", "b", "c", "d", "e", "f"];
-  for (const message of messages.slice(0, 5)) await course.produce(message);
-  for (let at = 0; at < 3; at += 1) await course.consume();
-  await Promise.all(cluster.servers.map(({ process }) => process.kill()));
-  for (const server of cluster.servers) cluster.restart(server);
-  await cluster.ready();
-  await course.produce(messages[5]);
-  while (await course.consume() !== null);
-  assertExact(course.consumed, messages);
+withCourse.test("registrations, offsets and messages survive kill -9 of everything at once", async ({ cluster, course }) => {
+  await course.step(5, 3);
+  await cluster.crashAll();
+  await course.step(1, 0);
+  await course.finish();
   const { http } = cluster.managers[0];
   const { producer_id } = await ask(http!, "POST /producer/register", { topic });
   assertEquals(producer_id, 2, "numbers go on where they were");
 });
 
 processes.test("a consumer behind the retention limit goes on and learns how much it missed", async (harness) => {
-  const cluster = await QueueCluster.started(harness, {
-    http: true,
-    brokerFlags: ["--segment-bytes", "64KiB"],
-  });
+  const brokerFlags = ["--segment-bytes", "64KiB"];
+  const cluster = await QueueCluster.started(harness, { http: true, brokerFlags });
   await cluster.done(["topic", "create", topic, "--retention-bytes", "128KiB"]);
   const [{ http }] = cluster.managers;
   const { consumer_id } = await ask(http!, "POST /consumer/register", { topic });
@@ -185,7 +166,7 @@ processes.test("a consumer behind the retention limit goes on and learns how muc
   assertEquals((await consume("1")).message, "first");
   await cluster.done(["produce", topic, "--batch-size", "4KiB"], `${line}\n`.repeat(900));
   const start = await eventually("retention to drop messages", async () => {
-    const { partitions } = JSON.parse(await cluster.done(["topic", "describe", topic, "--json"]));
+    const { partitions } = await cluster.json("topic", "describe", topic);
     return partitions[0].startOffset > 1 ? partitions[0].startOffset : null;
   });
   // A further round of retention would have the consumer miss more.

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { ask } from "./http_client.ts";
-import { skippedIf, sleep } from "./harness.ts";
+import { onLinux, sleep } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 /** The number that lib/queue/http/DESIGN.md states. */
@@ -25,8 +25,6 @@ async function flood(port: number, path: string): Promise<Deno.Conn> {
   await connection.write(new TextEncoder().encode(requests));
   return connection;
 }
-
-const onLinux = skippedIf(Deno.build.os !== "linux");
 
 onLinux.test("pipelined requests whose answers are not read cost little, and others are served", async (harness) => {
   const cluster = await QueueCluster.withTopic(harness, 100, { http: true });

@@ -26,14 +26,6 @@ export interface ReferenceShape {
   readonly awayMs: number;
 }
 
-export interface ReferenceFigures {
-  readonly produced: number;
-  /** By consumer. */
-  readonly consumed: readonly number[];
-  readonly killed: readonly string[];
-  readonly seconds: number;
-}
-
 interface Consumed {
   readonly topic: string;
   readonly message: string;
@@ -125,8 +117,7 @@ async function disturb(
     await victim.process.kill();
     killed.push(victim.id);
     await sleep(shape.awayMs);
-    cluster.restart(victim);
-    await victim.process.line("stderr", /^listening on/);
+    await cluster.restarted(victim);
     await cluster.ready();
   }
 }
@@ -154,14 +145,12 @@ function assertProducersInOrder(part: readonly Consumed[]): void {
 }
 
 /** Runs it; throws when any consumer does not have exactly what it should. */
-export async function runReference(shape: ReferenceShape): Promise<ReferenceFigures> {
-  let figures: ReferenceFigures | null = null;
-  await withHarness(async (harness) => {
-    const cluster = new QueueCluster(harness, { brokers: 5, http: true });
+export function runReference(shape: ReferenceShape) {
+  return withHarness(async (harness) => {
+    const cluster = await QueueCluster.started(harness, { brokers: 5, http: true });
     const directory = harness.temporaryDirectory();
     const files = Array.from({ length: PRODUCERS }, (_, at) => join(directory, `log_${at}.txt`));
     files.forEach((file, at) => Deno.writeTextFileSync(file, logFile(at, shape.lines)));
-    await cluster.ready();
     const managers = cluster.managers.map(({ http }) => http!);
     for (const name of TOPICS) {
       await ask(managers[0], "POST /topics", { name, number_of_partitions: PARTITIONS[name] });
@@ -181,14 +170,14 @@ export async function runReference(shape: ReferenceShape): Promise<ReferenceFigu
     const [consumed] = await Promise.all([Promise.all(consuming), disturbing, producing]);
     const lines = files.flatMap((file) => Deno.readTextFileSync(file).trimEnd().split("\n"));
     consumed.forEach((part, at) => assertExact(part, CONSUMED[at], lines));
-    figures = {
+    return {
       produced: lines.length,
+      /** By consumer. */
       consumed: consumed.map(({ length }) => length),
       killed,
       seconds: (nowMs() - startMs) / 1_000,
     };
   });
-  return figures!;
 }
 
 if (import.meta.main) {

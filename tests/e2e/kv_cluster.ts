@@ -1,8 +1,7 @@
 /** Nodes of the key-value store as real processes, and clients that ask them. */
 
-import { assertEquals } from "@std/assert";
-import { eventually, type Finished, type Harness } from "./harness.ts";
-import { type Answer, AppCluster, type Terminal } from "./app_cluster.ts";
+import { eventually, type Finished, type Harness, startingWith } from "./harness.ts";
+import { type Answer, AppCluster, succeeded, type Terminal } from "./app_cluster.ts";
 
 export class KvCluster extends AppCluster {
   /** Terminals without work, by the addresses that they ask. */
@@ -29,26 +28,21 @@ export class KvCluster extends AppCluster {
     const idle = this.idle.get(addresses) ?? [];
     this.idle.set(addresses, idle);
     const terminal = idle.pop() ?? this.terminal(names);
-    const answer = await terminal.ask(
-      words.map((word) => / /.test(word) ? `"${word}"` : word).join(" "),
-    );
+    const line = words.map((word) => / /.test(word) ? `"${word}"` : word).join(" ");
+    const answer = await terminal.ask(line);
     idle.push(terminal);
     return answer;
   }
 
   /** A command that must succeed. */
   async done(names: readonly string[], ...words: readonly string[]): Promise<Answer> {
-    const answer = await this.ask(names, ...words);
-    assertEquals(answer.ok, true, `${words.join(" ")}: ${JSON.stringify(answer)}`);
-    return answer;
+    return succeeded(words.join(" "), await this.ask(names, ...words));
   }
 
   /** A command, repeated until it succeeds. */
   async eventually(names: readonly string[], ...words: readonly string[]): Promise<Answer> {
-    return await eventually(`success of ${words.join(" ")}`, async () => {
-      const answer = await this.ask(names, ...words);
-      if (!answer.ok) throw new Error(JSON.stringify(answer));
-      return answer;
-    });
+    return await eventually(`success of ${words.join(" ")}`, () => this.done(names, ...words));
   }
 }
+
+export const threeNodes = startingWith((harness) => KvCluster.start(harness, 3));

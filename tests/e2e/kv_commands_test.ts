@@ -1,8 +1,8 @@
 /** The key-value store's commands, pipes, terminal and exit statuses, on real processes. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { assertFails, eventually, freePort, processes, skippedIf } from "./harness.ts";
-import { KvCluster } from "./kv_cluster.ts";
+import { assertFails, eventually, freeAddress, processes, skippedIf } from "./harness.ts";
+import { KvCluster, threeNodes } from "./kv_cluster.ts";
 import { findScript } from "../programs.ts";
 
 const script = findScript();
@@ -39,84 +39,82 @@ processes.test("a get of a missing key prints nothing anywhere, other failures s
   assertEquals([ok, code], [false, "no_such_key"]);
   const long = await cluster.run(["k1"], ["set", "k".repeat(4 * KIB + 1), "x"]);
   assertFails(long, 1, "a key has at most 4KiB, not 4097 bytes");
-  const noServer = `127.0.0.1:${freePort()}`;
-  const { code: status } = await harness.run(
-    ["kv", "--connect", noServer, "--timeout", "1s", "--", "get", "x"],
-  );
-  assertEquals(status, 3);
+  const words = ["kv", "--connect", freeAddress(), "--timeout", "1s", "--", "get", "x"];
+  assertEquals((await harness.run(words)).code, 3);
 });
 
-processes.test("a pipe gives the same lines; large and binary values return as they went in", async (harness) => {
-  const cluster = await KvCluster.start(harness, 3);
-  await cluster.leader();
-  const { address } = cluster.node("k1");
-  const pipe = (input: string, ...flags: string[]) =>
-    harness.run(["kv", "--connect", address, ...flags], input);
-  const typed = await pipe(
-    'set "two words" "a  b"\r\nget "two words"\n\nget none\nquit\nget x\n',
-  );
-  assertEquals(typed, { code: 1, stdout: "ok\na  b\nbye\n", stderr: "" });
-  const fromWindows = await pipe('\ufeffget none\nget "two words"\n');
-  assertEquals([fromWindows.stdout, fromWindows.stderr], ["a  b\n", ""]);
-  const largest = "v".repeat(MIB);
-  const large = await pipe(`set large ${largest}\nget large\nset large ${largest}v\n`);
-  const [ok, value, refused] = large.stdout.split("\n");
-  assertEquals([ok, value === largest, large.code], ["ok", true, 1]);
-  assertMatch(refused, /^error value_too_large: .*at most 1MiB/);
-  const after = await pipe(`set large ${"v".repeat(3 * MIB)}\nget "two words"\n`);
-  assertEquals([after.code, after.stderr], [1, ""]);
-  assertMatch(after.stdout, /^error message_too_large: Cannot read line 1: .*\na {2}b\n$/);
-  const bytes = Uint8Array.from({ length: 256 }, (_, byte) => byte).toBase64();
-  const binary = await pipe(
-    `set ${btoa("\0\xff")} ${bytes}\nget ${btoa("\0\xff")}\n`,
-    "--base64",
-  );
-  assertEquals([binary.code, binary.stdout], [0, `ok\n${bytes}\n`]);
-  const shown = await pipe("list \0\n", "--json");
-  const [entry] = JSON.parse(shown.stdout).entries;
-  assertEquals([entry.keyBase64, entry.valueBase64], [btoa("\0\xff"), bytes]);
-  assertEquals((await pipe("set a ###\n", "--base64")).code, 1);
-});
+threeNodes.test(
+  "a pipe gives the same lines; large and binary values return as they went in",
+  async (cluster, harness) => {
+    await cluster.leader();
+    const { address } = cluster.node("k1");
+    const pipe = (input: string, ...flags: string[]) =>
+      harness.run(["kv", "--connect", address, ...flags], input);
+    const typed = await pipe(
+      'set "two words" "a  b"\r\nget "two words"\n\nget none\nquit\nget x\n',
+    );
+    assertEquals(typed, { code: 1, stdout: "ok\na  b\nbye\n", stderr: "" });
+    const fromWindows = await pipe('\ufeffget none\nget "two words"\n');
+    assertEquals([fromWindows.stdout, fromWindows.stderr], ["a  b\n", ""]);
+    const largest = "v".repeat(MIB);
+    const large = await pipe(`set large ${largest}\nget large\nset large ${largest}v\n`);
+    const [ok, value, refused] = large.stdout.split("\n");
+    assertEquals([ok, value === largest, large.code], ["ok", true, 1]);
+    assertMatch(refused, /^error value_too_large: .*at most 1MiB/);
+    const after = await pipe(`set large ${"v".repeat(3 * MIB)}\nget "two words"\n`);
+    assertEquals([after.code, after.stderr], [1, ""]);
+    assertMatch(after.stdout, /^error message_too_large: Cannot read line 1: .*\na {2}b\n$/);
+    const bytes = Uint8Array.from({ length: 256 }, (_, byte) => byte).toBase64();
+    const binary = await pipe(
+      `set ${btoa("\0\xff")} ${bytes}\nget ${btoa("\0\xff")}\n`,
+      "--base64",
+    );
+    assertEquals([binary.code, binary.stdout], [0, `ok\n${bytes}\n`]);
+    const shown = await pipe("list \0\n", "--json");
+    const [entry] = JSON.parse(shown.stdout).entries;
+    assertEquals([entry.keyBase64, entry.valueBase64], [btoa("\0\xff"), bytes]);
+    assertEquals((await pipe("set a ###\n", "--base64")).code, 1);
+  },
+);
 
-processes.test("a key with a time to live ends on every node by itself", async (harness) => {
-  const cluster = await KvCluster.start(harness, 3);
+threeNodes.test("a key with a time to live ends on every node by itself", async (cluster) => {
   await cluster.leader();
   await cluster.done(cluster.names, "set", "short", "x", "--ttl", "6s");
   await cluster.done(cluster.names, "set", "long", "x", "--ttl", "1h");
   assertEquals((await cluster.done(["k2"], "get", "short")).value, "x");
   for (const name of cluster.names) {
-    await eventually("the end of the key", async () => {
-      const { entries } = await cluster.done([name], "list");
-      return entries.length === 1 ? entries : null;
-    });
+    const keys = async () => (await cluster.done([name], "list")).entries.length;
+    await eventually("the end of the key", async () => await keys() === 1);
   }
   assert("expiresAt" in await cluster.done(["k3"], "get", "long"));
 });
 
-processes.test("a watcher sees every change of its prefix in order, also over a change of leader", async (harness) => {
-  const cluster = await KvCluster.start(harness, 3);
-  const leader = await cluster.leader();
-  await cluster.done(cluster.names, "set", "a0", "before");
-  const addresses = cluster.addresses();
-  const words = ["kv", "--connect", addresses, "--json", "--", "watch", "a"];
-  const watcher = harness.start(...words, "--after", "1", "--max", "7");
-  await cluster.done(cluster.names, "set", "a1", "x");
-  await cluster.done(cluster.names, "set", "b", "not mine");
-  await cluster.done(cluster.names, "delete", "a0");
-  await watcher.line("stdout", /"delete"/);
-  await cluster.kill(leader);
-  const others = cluster.others(leader);
-  for (const key of ["a2", "a3", "a4"]) await cluster.eventually(others, "set", key, "y");
-  await cluster.eventually(others, "set", "a5", "z", "--ttl", "100ms");
-  await watcher.line("stdout", /"expire"/);
-  assertEquals(await watcher.status(), 0);
-  const seen = watcher.lines("stdout").map((line) => JSON.parse(line));
-  assertEquals(seen.map(({ type, key }) => `${type} ${key}`), [
-    ...["set a1", "delete a0", "set a2", "set a3", "set a4", "set a5", "expire a5"],
-  ]);
-  const revisions = seen.map(({ revision }) => revision);
-  assertEquals(revisions, [...revisions].sort((left, right) => left - right));
-});
+threeNodes.test(
+  "a watcher sees every change of its prefix in order, also over a change of leader",
+  async (cluster, harness) => {
+    const leader = await cluster.leader();
+    await cluster.done(cluster.names, "set", "a0", "before");
+    const addresses = cluster.addresses();
+    const words = ["kv", "--connect", addresses, "--json", "--", "watch", "a"];
+    const watcher = harness.start(...words, "--after", "1", "--max", "7");
+    await cluster.done(cluster.names, "set", "a1", "x");
+    await cluster.done(cluster.names, "set", "b", "not mine");
+    await cluster.done(cluster.names, "delete", "a0");
+    await watcher.line("stdout", /"delete"/);
+    await cluster.kill(leader);
+    const others = cluster.others(leader);
+    for (const key of ["a2", "a3", "a4"]) await cluster.eventually(others, "set", key, "y");
+    await cluster.eventually(others, "set", "a5", "z", "--ttl", "100ms");
+    await watcher.line("stdout", /"expire"/);
+    assertEquals(await watcher.status(), 0);
+    const seen = watcher.lines("stdout").map((line) => JSON.parse(line));
+    assertEquals(seen.map(({ type, key }) => `${type} ${key}`), [
+      ...["set a1", "delete a0", "set a2", "set a3", "set a4", "set a5", "expire a5"],
+    ]);
+    const revisions = seen.map(({ revision }) => revision);
+    assertEquals(revisions, [...revisions].sort((left, right) => left - right));
+  },
+);
 
 withTerminal.test("a client at a prompt prints its results, and Ctrl-D leaves", async (harness) => {
   const cluster = await KvCluster.start(harness, 1);
@@ -134,19 +132,22 @@ withTerminal.test("a client at a prompt prints its results, and Ctrl-D leaves", 
 
 processes.test("flags that do not go together are wrong usage", async (harness) => {
   const node = ["kv", "--id", "k1", "--listen", "127.0.0.1:0", "--peers", "k1=127.0.0.1:6001"];
-  const server = [...node, "--data", `${harness.temporaryDirectory()}/k1`];
-  for (
-    const [words, expected] of [
-      [["kv"], "--id, --listen, --peers, --data missing"],
-      [[...server, "--lease", "1s"], "--lease needs --reads lease"],
-      [[...server, "--reads", "lease", "--lease", "60ms"], "at least twice --raft-heartbeat"],
-      [[...server, "--base64"], "--base64 is for clients"],
-      [["kv", "--connect", "127.0.0.1:1", "--id", "k1"], "leave out --id"],
-      [["kv", "--connect", "127.0.0.1:1", "--timeout", "1ms"], "--timeout must be at least"],
-    ] as const
-  ) {
+  const server = [...node, "--data", harness.temporaryPath("k1")];
+  const refused = async (expected: string, ...words: string[]) =>
     assertFails(await harness.run(words), 2, expected);
-  }
+  await refused("--id, --listen, --peers, --data missing", "kv");
+  await refused("--lease needs --reads lease", ...server, "--lease", "1s");
+  await refused(
+    "at least twice --raft-heartbeat",
+    ...server,
+    "--reads",
+    "lease",
+    "--lease",
+    "60ms",
+  );
+  await refused("--base64 is for clients", ...server, "--base64");
+  await refused("leave out --id", "kv", "--connect", "127.0.0.1:1", "--id", "k1");
+  await refused("--timeout must be at least", "kv", "--connect", "127.0.0.1:1", "--timeout", "1ms");
 });
 
 withTerminal.test("a value cannot play tricks on a terminal", async (harness) => {

@@ -1,7 +1,6 @@
 /** Clients of the store record what they do with `--record`, and the checker judges it. */
 
 import { assert, assertEquals } from "@std/assert";
-import { join } from "@std/path";
 import { eventually, type Harness, processes, sleep } from "./harness.ts";
 import { Terminal } from "./app_cluster.ts";
 import { KvCluster } from "./kv_cluster.ts";
@@ -21,7 +20,7 @@ class Crowd {
   private readonly working: Promise<void>[] = [];
 
   constructor(private readonly harness: Harness, private readonly cluster: KvCluster) {
-    this.history = join(harness.temporaryDirectory(), "history.jsonl");
+    this.history = harness.temporaryPath("history.jsonl");
     for (let at = 0; at < CLIENTS; at += 1) this.working.push(this.work(at));
   }
 
@@ -39,9 +38,8 @@ class Crowd {
   private async work(client: number): Promise<void> {
     // Each client prefers another node, and goes on to the next when that one is gone.
     const nodes = this.cluster.nodes.map((_, at, all) => all[(at + client) % all.length].address);
-    const running = this.harness.start(
-      ...["kv", "--connect", nodes.join(","), "--json", "--record", this.history],
-    );
+    const words = ["kv", "--connect", nodes.join(","), "--json", "--record", this.history];
+    const running = this.harness.start(...words);
     const terminal = new Terminal(running);
     for (let turn = client; !this.stopped; turn += 1) {
       const { ok, code, message } = await terminal.ask(this.next(turn));
@@ -88,7 +86,7 @@ for (const [how, flags] of [["under a lease", LEASED], ["by read index", []]] as
 processes.test("bench kv deletes its keys, and its record is a linearizable history", async (harness) => {
   const cluster = await KvCluster.start(harness, 1);
   await cluster.leader();
-  const path = join(harness.temporaryDirectory(), "history.jsonl");
+  const path = harness.temporaryPath("history.jsonl");
   const { address } = cluster.nodes[0];
   const words = ["bench", "kv", "--connect", address, "--messages", "300", "--json"];
   assert(JSON.parse(await harness.done([...words, "--record", path])).setPerSecond > 0);
@@ -110,7 +108,7 @@ processes.test("the checker would find an old value", async (harness) => {
   const history = events.map(([process, type, f, value], time) =>
     JSON.stringify({ process, type, f, key: "a", value, time })
   );
-  const path = join(harness.temporaryDirectory(), "history.jsonl");
+  const path = harness.temporaryPath("history.jsonl");
   Deno.writeTextFileSync(path, history.join("\n") + "\n");
   assertEquals((await harness.run(["check", path, "--model", "kv"])).code, 1);
 });

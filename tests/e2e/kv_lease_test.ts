@@ -3,8 +3,8 @@
  * that was stopped. Reads go to the leader alone, whose heartbeats are counted in the log.
  */
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { eventually, type Harness, nowMs, processes, sleep } from "./harness.ts";
+import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { eventually, type Harness, nowMs, processes, sleep, startingWith } from "./harness.ts";
 import { KvCluster } from "./kv_cluster.ts";
 
 const ELECTION_MS = 1_000;
@@ -17,13 +17,12 @@ const FLAGS = [
   ...["--log-level", "debug"],
 ];
 
-async function started(
-  harness: Harness,
-  count = 5,
-): Promise<{ cluster: KvCluster; leader: string }> {
+async function started(harness: Harness, count = 5) {
   const cluster = await KvCluster.start(harness, count, FLAGS);
   return { cluster, leader: await cluster.leader() };
 }
+
+const fiveNodes = startingWith(started);
 
 /** Sets and reads back `count` keys through any of these nodes. */
 async function use(cluster: KvCluster, names: readonly string[], round: string, count: number) {
@@ -40,13 +39,9 @@ async function reads(cluster: KvCluster, names: readonly string[], round: string
   }
 }
 
-processes.test("case 1: five nodes start, one leads, and its no-op is in all logs", async (harness) => {
-  const { cluster, leader } = await started(harness);
+fiveNodes.test("case 1: five nodes start, one leads, and its no-op is in all logs", async ({ cluster, leader }) => {
   // On a busy machine it may not be the first leader.
-  const won = await eventually(
-    "its line",
-    () => cluster.logLines(leader, "became leader").at(-1),
-  );
+  const won = await eventually("its line", () => cluster.logLines(leader, "became leader").at(-1));
   const [term] = /term=\d+/.exec(won)!;
   const inTerm = (name: string, message: string) =>
     cluster.logLines(name, message).filter((line) => line.split(" ").includes(term));
@@ -70,8 +65,7 @@ processes.test("case 1: five nodes start, one leads, and its no-op is in all log
   assert(voters.length >= 2, `votes of ${voters}`);
 });
 
-processes.test("case 2: three SET are replicated, and three GET cost no messages", async (harness) => {
-  const { cluster, leader } = await started(harness);
+fiveNodes.test("case 2: three SET are replicated, and three GET cost no messages", async ({ cluster, leader }) => {
   await use(cluster, [leader], "one", 3);
   await cluster.level();
   const accepted = () =>
@@ -92,8 +86,7 @@ processes.test("case 2: three SET are replicated, and three GET cost no messages
   assertEquals(value, "value one 0");
 });
 
-processes.test("case 3: without two followers SET and GET go on; restarted they catch up", async (harness) => {
-  const { cluster, leader } = await started(harness);
+fiveNodes.test("case 3: without two followers SET and GET go on; restarted they catch up", async ({ cluster, leader }) => {
   const killed = cluster.others(leader).slice(0, 2);
   await cluster.kill(...killed);
   await use(cluster, [leader], "two", 3);
@@ -105,53 +98,48 @@ processes.test("case 3: without two followers SET and GET go on; restarted they 
   }
 });
 
-processes.test("case 4: the leader is killed; the others go on, it returns as a follower, nothing is lost", async (harness) => {
-  const { cluster, leader } = await started(harness);
-  await use(cluster, [leader], "before", 2);
-  await cluster.kill(leader);
-  const others = cluster.others(leader);
-  await use(cluster, others, "after", 2);
-  const next = await cluster.leader(others);
-  const [renewedMs, electedMs] = [
-    cluster.logLines(leader, "sending a heartbeat and renewing the lease").at(-1)!,
-    await cluster.logLine(next, /became leader/),
-  ].map((line) => Date.parse(line.split(" ")[0]));
-  // The others saw the connection end and did not wait for a timeout, but for the lease. On a
-  // machine that is too slow the lease is over before.
-  if (electedMs - renewedMs < LEASE_MS / 2) {
-    await cluster.logLine(next, /waiting for the old leader's lease/);
-  }
-  await cluster.restart(leader);
-  assertEquals(await cluster.leader(), next, "the leader stays");
-  await cluster.level();
-  for (const round of ["before", "after"]) await reads(cluster, [leader], round, 2);
-  const { stdout } = await harness.run(["inspect", cluster.node(next).data]);
-  const { term, vote, commit } = /term (?<term>\d+), vote (?<vote>\S+) .*commit (?<commit>\d+)/
-    .exec(stdout)!.groups!;
-  assertEquals([Number(term) >= 2, vote, Number(commit) > 4], [true, next, true], stdout);
-});
+fiveNodes.test(
+  "case 4: the leader is killed; the others go on, it returns as a follower, nothing is lost",
+  async ({ cluster, leader }, harness) => {
+    await use(cluster, [leader], "before", 2);
+    await cluster.kill(leader);
+    const others = cluster.others(leader);
+    await use(cluster, others, "after", 2);
+    const next = await cluster.leader(others);
+    const [renewedMs, electedMs] = [
+      cluster.logLines(leader, "sending a heartbeat and renewing the lease").at(-1)!,
+      await cluster.logLine(next, /became leader/),
+    ].map((line) => Date.parse(line.split(" ")[0]));
+    // The others saw the connection end and did not wait for a timeout, but for the lease. On a
+    // machine that is too slow the lease is over before.
+    if (electedMs - renewedMs < LEASE_MS / 2) {
+      await cluster.logLine(next, /waiting for the old leader's lease/);
+    }
+    await cluster.restart(leader);
+    assertEquals(await cluster.leader(), next, "the leader stays");
+    await cluster.level();
+    for (const round of ["before", "after"]) await reads(cluster, [leader], round, 2);
+    const { stdout } = await harness.run(["inspect", cluster.node(next).data]);
+    const { term, vote, commit } = /term (?<term>\d+), vote (?<vote>\S+) .*commit (?<commit>\d+)/
+      .exec(stdout)!.groups!;
+    assertEquals([Number(term) >= 2, vote, Number(commit) > 4], [true, next, true], stdout);
+  },
+);
 
-processes.test("case 5: without three followers a GET within the lease is answered, then the leader steps down", async (harness) => {
-  const { cluster, leader } = await started(harness);
+fiveNodes.test("case 5: without three followers a GET within the lease is answered, then the leader steps down", async ({ cluster, leader }) => {
   await use(cluster, [leader], "five", 1);
-  const terminal = harness.start("kv", "--connect", cluster.node(leader).address, "--json");
-  await terminal.write("get five-0\n");
-  let { place } = await terminal.line("stdout", /"value":"value five 0"/);
+  const terminal = cluster.terminal([leader]);
+  assertEquals((await terminal.ask("get five-0")).value, "value five 0");
   const killedMs = nowMs();
   await cluster.kill(...cluster.others(leader).slice(0, 3));
-  await terminal.write("get five-0\n");
-  const within = await terminal.line("stdout", /^\{/, { from: place + 1 });
+  const within = await terminal.ask("get five-0");
   // A machine that is too slow for the figures shows nothing either way.
-  if (nowMs() - killedMs < LEASE_MS / 2) assertStringIncludes(within.text, "value five 0");
-  place = within.place;
+  if (nowMs() - killedMs < LEASE_MS / 2) assertEquals(within.value, "value five 0");
   await cluster.logLine(leader, /could not renew the lease, stepping down/);
-  await terminal.write("get five-0\n");
-  const after = await terminal.line("stdout", /^\{/, { from: place + 1 });
-  assertStringIncludes(after.text, '"code":"unavailable"');
+  assertEquals((await terminal.ask("get five-0")).code, "unavailable");
 });
 
-processes.test("case 6: with two of five alive SET and GET fail and there is no leader", async (harness) => {
-  const { cluster, leader } = await started(harness);
+fiveNodes.test("case 6: with two of five alive SET and GET fail and there is no leader", async ({ cluster, leader }) => {
   await use(cluster, [leader], "six", 1);
   const followers = cluster.others(leader);
   await cluster.kill(leader, ...followers.slice(0, 2));
@@ -169,20 +157,18 @@ processes.test("case 6: with two of five alive SET and GET fail and there is no 
 processes.test("a leader that was stopped never answers with an old value", async (harness) => {
   const { cluster, leader } = await started(harness, 3);
   await cluster.done([leader], "set", "color", "old");
-  const terminal = harness.start("kv", "--connect", cluster.node(leader).address, "--json");
-  await terminal.write("get color\n");
-  const { place } = await terminal.line("stdout", /"value":"old"/);
+  const terminal = cluster.terminal([leader]);
+  assertEquals((await terminal.ask("get color")).value, "old");
   cluster.process(leader).signal("SIGSTOP");
   const stoppedMs = nowMs();
   const others = cluster.others(leader);
   await cluster.eventually(others, "set", "color", "new");
-  // The question waits at the old leader's door while it is stopped.
+  // The question waits in the old leader's socket while it is stopped.
   await sleep(Math.max(0, stoppedMs + 2 * ELECTION_MS - nowMs()));
-  await terminal.write("get color\n");
+  const answer = terminal.ask("get color");
   await sleep(100);
   cluster.process(leader).signal("SIGCONT");
-  const { text } = await terminal.line("stdout", /^\{/, { from: place + 1 });
-  assert(!text.includes('"value":"old"'), text);
+  assertNotEquals((await answer).value, "old");
   await cluster.level();
   assertEquals((await cluster.done([leader], "get", "color")).value, "new");
 });

@@ -1,12 +1,11 @@
 /** Members come and go by a command while everything runs: of the key-value store and the bank. */
 
 import { assertEquals } from "@std/assert";
-import { assertFails, eventually, processes } from "./harness.ts";
-import { type Answer, AtmCluster } from "./atm_cluster.ts";
-import { KvCluster } from "./kv_cluster.ts";
+import { assertFails, eventually } from "./harness.ts";
+import { type Answer, threeAtms } from "./atm_cluster.ts";
+import { threeNodes } from "./kv_cluster.ts";
 
-processes.test("a node of the store is added before or after it starts, and votes", async (harness) => {
-  const cluster = await KvCluster.start(harness, 3);
+threeNodes.test("a node of the store is added before or after it starts, and votes", async (cluster) => {
   const first = cluster.names;
   await cluster.leader();
   await cluster.done(first, "set", "a", "1");
@@ -32,8 +31,7 @@ processes.test("a node of the store is added before or after it starts, and vote
   assertEquals((await cluster.eventually(["k5"], "get", "a")).value, "2");
 });
 
-processes.test("a member is removed, even the leader; it ends, and the others go on without it", async (harness) => {
-  const cluster = await KvCluster.start(harness, 3);
+threeNodes.test("a member is removed, even the leader; it ends, and the others go on without it", async (cluster) => {
   const leader = await cluster.leader();
   await cluster.done(cluster.names, "set", "a", "1");
   const others = cluster.others(leader);
@@ -55,8 +53,7 @@ processes.test("a member is removed, even the leader; it ends, and the others go
   assertEquals(alone.code, 3, alone.stderr);
 });
 
-processes.test("a removal that would leave no majority alive is refused", async (harness) => {
-  const cluster = await KvCluster.start(harness, 3);
+threeNodes.test("a removal that would leave no majority alive is refused", async (cluster) => {
   const leader = await cluster.leader();
   const [dead, alive] = cluster.others(leader);
   await cluster.kill(dead);
@@ -67,8 +64,7 @@ processes.test("a removal that would leave no majority alive is refused", async 
   await cluster.done([leader], "set", "a", "1");
 });
 
-processes.test("a fourth ATM is added to a bank and has every balance; another is removed", async (harness) => {
-  const cluster = await AtmCluster.start(harness, 3);
+threeAtms.test("a fourth ATM is added to a bank and has every balance; another is removed", async (cluster) => {
   await cluster.at("a1").eventually("deposit alice 5");
   await cluster.at("a1").ask(`member add a4=${cluster.plan("a4").advertised}`);
   await cluster.restart("a4");

@@ -32,6 +32,11 @@ export function freePort(): number {
   throw new Error("this test file has used up its ports");
 }
 
+/** The same as `host:port`. */
+export function freeAddress(): string {
+  return `127.0.0.1:${freePort()}`;
+}
+
 /** The first of {@link BLOCK_PORTS} ports in a row that are all the caller's. */
 export function portBlock(): number {
   end -= BLOCK_PORTS;

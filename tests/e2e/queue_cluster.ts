@@ -1,7 +1,14 @@
 /** Managers and brokers as real processes, killed and started again one by one. */
 
 import { join } from "@std/path";
-import { eventually, type Finished, freePort, type Harness, type Running } from "./harness.ts";
+import {
+  eventually,
+  type Finished,
+  freeAddress,
+  type Harness,
+  type Running,
+  startingWith,
+} from "./harness.ts";
 
 /** Six processes start at once, and the machine may be busy. */
 const START_MS = 120_000;
@@ -44,11 +51,11 @@ export class QueueCluster {
     this.clientFlags = shape.clientFlags ?? [];
     const { managers = 3, brokers = 3, managerFlags = [], brokerFlags = [] } = shape;
     const members = Array.from({ length: managers }, (_, at) => `m${at + 1}`)
-      .map((id) => ({ id, address: `127.0.0.1:${freePort()}` }));
+      .map((id) => ({ id, address: freeAddress() }));
     this.bootstrap = members.map(({ address }) => address).join(",");
     const peers = members.map(({ id, address }) => `${id}=${address}`).join(",");
     for (const { id, address } of members) {
-      const http = shape.http ? `127.0.0.1:${freePort()}` : null;
+      const http = shape.http ? freeAddress() : null;
       const flags = ["--peers", peers, ...(http === null ? [] : ["--http", http]), ...managerFlags];
       this.managers.push({ ...this.launch("manager", id, address, flags), http });
     }
@@ -83,7 +90,7 @@ export class QueueCluster {
   }
 
   addBroker(id: string, flags: readonly string[] = []): Server {
-    const address = `127.0.0.1:${freePort()}`;
+    const address = freeAddress();
     const broker = this.launch("broker", id, address, ["--managers", this.bootstrap, ...flags]);
     this.brokers.push(broker);
     return broker;
@@ -91,9 +98,8 @@ export class QueueCluster {
 
   /** Starts a manager whose `--peers` names the others but for `unknown`. */
   addManager(id: string, unknown?: Server): Server {
-    const address = `127.0.0.1:${freePort()}`;
-    const known = this.managers.filter((manager) => manager !== unknown);
-    const members = [...known, { id, address }];
+    const address = freeAddress();
+    const members = [...this.managers.filter((manager) => manager !== unknown), { id, address }];
     const peers = members.map((member) => `${member.id}=${member.address}`).join(",");
     const manager = this.launch("manager", id, address, ["--peers", peers]);
     this.managers.push(manager);
@@ -111,8 +117,25 @@ export class QueueCluster {
     return { role, id, address, http: null, args, process: this.harness.start(...args) };
   }
 
-  restart(server: Server): void {
-    server.process = this.harness.start(...server.args);
+  async kill(...servers: readonly Server[]): Promise<void> {
+    await Promise.all(servers.map(({ process }) => process.kill()));
+  }
+
+  restart(...servers: readonly Server[]): void {
+    for (const server of servers) server.process = this.harness.start(...server.args);
+  }
+
+  /** The same, and waits until it listens. */
+  async restarted(server: Server): Promise<void> {
+    this.restart(server);
+    await server.process.line("stderr", /^listening on/);
+  }
+
+  /** kill -9 of all servers at once; waits until they are ready again. */
+  async crashAll(): Promise<void> {
+    await this.kill(...this.servers);
+    this.restart(...this.servers);
+    await this.ready();
   }
 
   /** Runs a client command. */
@@ -128,6 +151,11 @@ export class QueueCluster {
   /** Runs a client command that must succeed; gives what it printed. */
   done(args: readonly string[], input = ""): Promise<string> {
     return this.harness.done([...args, "--bootstrap", this.bootstrap, ...this.clientFlags], input);
+  }
+
+  /** The same with `--json`, for a command that prints one object. */
+  async json(...args: string[]) {
+    return JSON.parse(await this.done([...args, "--json"]));
   }
 
   /** Waits until every server that runs listens, and every broker is registered and alive. */
@@ -171,26 +199,28 @@ export class QueueCluster {
     await this.done(["topic", "create", name, "--partitions", String(partitions)]);
   }
 
+  /** Waits until `holds` gives something for the status, and gives that. */
+  until<T>(what: string, holds: (status: ClusterStatus) => T | false | undefined): Promise<T> {
+    return eventually(what, async () => holds(await this.status()));
+  }
+
   /** Waits until the partitions, those in `homes` too, are led by their first replicas. */
   async leadersSettled(): Promise<void> {
-    await eventually("every partition to be led by its first replica", async () => {
-      const { partitions, homes } = await this.status();
+    await this.until("every partition to be led by its first replica", ({ partitions, homes }) => {
       return [...partitions, ...homes].every(({ leader, replicas }) => leader === replicas[0]);
     });
   }
 
   /** Waits for the homes of groups, which come ten seconds after the start where no group asks. */
   async homesMade(): Promise<void> {
-    await eventually("the homes of groups", async () => {
-      const { homes } = await this.status();
+    await this.until("the homes of groups", ({ homes }) => {
       return homes.length > 0 && homes.every(({ state }) => state === "ok");
     });
   }
 
   /** Waits until every partition is on the wanted brokers, all of them alive. */
   async allOk(): Promise<void> {
-    await eventually("every partition to be ok", async () => {
-      const { partitions } = await this.status();
+    await this.until("every partition to be ok", ({ partitions }) => {
       return partitions.every(({ state }) => state === "ok");
     });
   }
@@ -215,22 +245,23 @@ export class QueueCluster {
 
   /** The broker that leads a partition, as the managers know. */
   async leader(topic: string, partition = 0): Promise<Server> {
-    return await eventually(`a leader of ${topic}/${partition}`, async () => {
-      const { partitions } = await this.status();
+    return await this.until(`a leader of ${topic}/${partition}`, ({ partitions }) => {
       const found = partitions.find((one) => one.topic === topic && one.partition === partition);
-      return this.brokers.find(({ id }) => id === found?.leader) ?? null;
+      return this.brokers.find(({ id }) => id === found?.leader);
     });
   }
 
   /** The manager that leads. */
   async leadingManager(): Promise<Server> {
-    return await eventually("a leading manager", async () => {
-      const { managers } = await this.status();
+    return await this.until("a leading manager", ({ managers }) => {
       const leader = managers.find(({ role }) => role === "leader");
-      return this.managers.find(({ id }) => id === leader?.id) ?? null;
+      return this.managers.find(({ id }) => id === leader?.id);
     });
   }
 }
+
+/** Tests on a cluster of their own that has a topic `t`. */
+export const withTopic = startingWith((harness) => QueueCluster.withTopic(harness));
 
 /** The part of `cluster status --json` that tests look at. */
 export interface ClusterStatus {

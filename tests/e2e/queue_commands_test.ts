@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { assertFails, eventually, type Harness, processes } from "./harness.ts";
+import { assertFails, eventually, type Harness, jsonLines, processes } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 import { sharedCluster } from "./shared_cluster.ts";
 
@@ -9,14 +9,8 @@ const test = sharedCluster();
 /** Runs a shell pipeline in which `trilog` is the binary and finds the cluster. */
 async function shell(harness: Harness, cluster: QueueCluster, script: string): Promise<number> {
   const full = `trilog() { '${harness.binary}' "$@"; }; set -o pipefail; ${script}`;
-  const process = harness.startCommand(
-    "env",
-    `TRILOG_BOOTSTRAP=${cluster.bootstrap}`,
-    "bash",
-    "-c",
-    full,
-  );
-  return await process.status();
+  const variable = `TRILOG_BOOTSTRAP=${cluster.bootstrap}`;
+  return await harness.startCommand("env", variable, "bash", "-c", full).status();
 }
 
 test("what is piped into produce comes out of consume byte for byte", async ({ harness, cluster }) => {
@@ -61,12 +55,7 @@ test("consume starts and stops where its options say", async ({ cluster, topic }
   assertEquals(await consume("--partition", "0", "--from", "3"), "three\n");
   const [first] = (await consume("--json", "--max", "1")).split("\n");
   const { partition, offset, key, value } = JSON.parse(first);
-  assertEquals({ partition, offset, key, value }, {
-    partition: 0,
-    offset: 0,
-    key: null,
-    value: "zero",
-  });
+  assertEquals([partition, offset, key, value], [0, 0, null, "zero"]);
   assert((await consume("--with-metadata", "--max", "1")).startsWith("0\t0\t20"));
 });
 
@@ -77,8 +66,7 @@ test("consume --follow prints what arrives and ends on Ctrl-C", async ({ cluster
   await follower.line("stdout", /^old$/);
   await cluster.done(["produce", topic], "new\n");
   await follower.line("stdout", /^new$/);
-  follower.signal("SIGINT");
-  assertEquals(await follower.status(), 130);
+  assertEquals(await follower.interrupt(), 130);
 });
 
 test("keys keep their partition and produce --json prints the place of each message", async ({ cluster, topic }) => {
@@ -86,12 +74,11 @@ test("keys keep their partition and produce --json prints the place of each mess
   const lines = Array.from({ length: 40 }, (_, at) => `key${at % 8}:${at}`).join("\n");
   const flags = ["--key-separator", ":", "--compression", "gzip"];
   const printed = await cluster.done(["produce", topic, ...flags, "--json"], `${lines}\n`);
-  const places = printed.trim().split("\n").map((line) => JSON.parse(line));
+  const places = jsonLines(printed);
   assertEquals(places.length, 40);
   assert(new Set(places.map(({ partition }) => partition)).size > 1);
   const seen = new Map<string, number>();
-  const records = (await cluster.done(["consume", topic, "--json"])).trim().split("\n")
-    .map((line) => JSON.parse(line));
+  const records = jsonLines(await cluster.done(["consume", topic, "--json"]));
   assertEquals(records.length, 40);
   for (const { key, partition } of records) {
     assertEquals(seen.get(key) ?? partition, partition, `${key} stays on one partition`);
@@ -107,19 +94,12 @@ test("headers, templates and the last messages go through produce and consume", 
   await cluster.done(["produce", topic, "--key-separator", ":", ...headers], "k:one\n");
   await cluster.done(["produce", topic, "--partition", "1"], "two\nthree\n");
   const consume = (...flags: string[]) => cluster.done(["consume", topic, ...flags]);
-  assertEquals(
-    (await consume("--format", "%t %k %s [%h]\\n")).split("\n").sort(),
-    [
-      "",
-      `${topic}  three []`,
-      `${topic}  two []`,
-      `${topic} k one [source=web,trace=a=b]`,
-    ],
-  );
+  const lines = (await consume("--format", "%t %k %s [%h]\\n")).split("\n").sort();
+  const expected = [" three []", " two []", "k one [source=web,trace=a=b]"];
+  assertEquals(lines, ["", ...expected.map((line) => `${topic} ${line}`)]);
   assertEquals(await consume("--last", "2"), "two\nthree\n");
   assertEquals(await consume("--partition", "1", "--from", "-1"), "three\n");
-  const wrong = await cluster.run(["consume", topic, "--format", "%q"]);
-  assertEquals([wrong.code, /%q/.test(wrong.stderr)], [2, true]);
+  assertFails(await cluster.run(["consume", topic, "--format", "%q"]), 2, "%q");
 });
 
 test("messages are copied whole through JSON, whatever compressed them", async ({ cluster }) => {
@@ -131,8 +111,7 @@ test("messages are copied whole through JSON, whatever compressed them", async (
     await cluster.done(["produce", "from", ...flags], lines);
   }
   const consume = async (topic: string) => {
-    const printed = await cluster.done(["consume", topic, "--json"]);
-    const messages = printed.trim().split("\n").map((line) => JSON.parse(line));
+    const messages = jsonLines(await cluster.done(["consume", topic, "--json"]));
     return messages.sort((a, b) => a.partition - b.partition || a.offset - b.offset);
   };
   const sent = await consume("from");
@@ -164,13 +143,10 @@ test("produce says at once that a message was refused, and what it did on Ctrl-C
   });
   await cluster.done(["topic", "delete", topic]);
   // Brokers take messages until they have heard of it.
-  await eventually("the brokers to have deleted it", async () => {
-    return (await cluster.status()).tombstones === 0;
-  });
+  await cluster.until("the brokers to have deleted it", ({ tombstones }) => tombstones === 0);
   await refused.write("four\n");
   // Its input stays open, and no other line comes.
-  assertEquals(await refused.status(), 1, refused.text("stderr"));
-  assertStringIncludes(refused.text("stderr"), "no_such_topic");
+  await refused.fails(1, "no_such_topic");
   assertStringIncludes(refused.text("stderr"), "1 message produced");
 });
 
@@ -201,7 +177,7 @@ processes.test("a topic needs three brokers", async (harness) => {
 
 processes.test("a manager that waits for the others gives its clients the reason", async (harness) => {
   const peers = "m1=127.0.0.1:0,m2=127.0.0.1:1,m3=127.0.0.1:1";
-  const data = join(harness.temporaryDirectory(), "m1");
+  const data = harness.temporaryPath("m1");
   const words = ["--id", "m1", "--listen", "127.0.0.1:0", "--peers", peers, "--data", data];
   const manager = harness.start("manager", ...words);
   const { text: line } = await manager.line("stderr", /^listening on /);

@@ -1,19 +1,17 @@
 import { assert, assertEquals } from "@std/assert";
 import { assertComplete, Feed } from "./feed.ts";
-import { eventually, processes } from "./harness.ts";
-import { asText, numberedLines, QueueCluster, type Server } from "./queue_cluster.ts";
+import { eventually } from "./harness.ts";
+import { asText, numberedLines, QueueCluster, type Server, withTopic } from "./queue_cluster.ts";
 
 /** Kills a server while messages flow, sees them go on, and starts it again. */
 async function survive(cluster: QueueCluster, feed: Feed, victim: Server): Promise<void> {
   await feed.progress(100);
   await victim.process.kill();
   await feed.progress(200);
-  cluster.restart(victim);
-  await victim.process.line("stderr", /^listening on/);
+  await cluster.restarted(victim);
 }
 
-processes.test("any broker may be killed (-9) while messages flow: nothing lost, doubled or reordered", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness);
+withTopic.test("any broker may be killed (-9) while messages flow: nothing lost, doubled or reordered", async (cluster) => {
   const follower = cluster.start("consume", "t", "--follow");
   const feed = new Feed(cluster, "t");
   await survive(cluster, feed, await cluster.leader("t"));
@@ -29,8 +27,7 @@ processes.test("any broker may be killed (-9) while messages flow: nothing lost,
   assertEquals([...follower.lines("stdout")], numberedLines(0, feed.given));
 });
 
-processes.test("any manager may be killed (-9) while messages flow, the leading one too", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness);
+withTopic.test("any manager may be killed (-9) while messages flow, the leading one too", async (cluster) => {
   const feed = new Feed(cluster, "t");
   for (const manager of [await cluster.leadingManager(), ...cluster.managers]) {
     await survive(cluster, feed, manager);
@@ -41,50 +38,40 @@ processes.test("any manager may be killed (-9) while messages flow, the leading 
   await cluster.createTopic("another");
 });
 
-processes.test("after kill -9 of everything at once all that was acknowledged is there", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness);
+withTopic.test("after kill -9 of everything at once all that was acknowledged is there", async (cluster) => {
   await cluster.done(["produce", "t"], asText(numberedLines(0, 3_000)));
-  await Promise.all(cluster.servers.map(({ process }) => process.kill()));
-  for (const server of cluster.servers) cluster.restart(server);
-  await cluster.ready();
+  await cluster.crashAll();
   await cluster.allOk();
   await assertComplete(cluster, 3_000);
   await cluster.done(["produce", "t"], "line 3000\n");
   await assertComplete(cluster, 3_001);
 });
 
-processes.test("clients wait for brokers that are all away, say so, and go on when they return", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness);
+withTopic.test("clients wait for brokers that are all away, say so, and go on when they return", async (cluster) => {
   const feed = new Feed(cluster, "t");
   const reader = cluster.start("consume", "t", "--follow", "--from", "latest");
   await feed.progress(100);
   await reader.line("stdout", /./);
   const from = reader.lines("stderr").length;
-  await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
+  await cluster.kill(...cluster.brokers);
   const { place } = await reader.line("stderr", /^waiting: no broker of t\/0 answers/);
   assertEquals(place, from);
   const read = reader.lines("stdout").length;
-  for (const broker of cluster.brokers) cluster.restart(broker);
+  cluster.restart(...cluster.brokers);
   await feed.progress(100);
   await reader.line("stdout", /./, { from: read });
   await feed.finish();
   await assertComplete(cluster, feed.given);
 });
 
-interface Logged {
-  readonly atMs: number;
-  readonly term: number;
-}
-
 /** When a broker logged this of t/0, the first partition that was made; it has homes of groups, too. */
-function logged({ process }: Server, message: string): Logged[] {
+function logged({ process }: Server, message: string) {
   const pattern = new RegExp(`^(\\S+) .* ${message} .*group=p/1/0@1 term=(\\d+)`);
   return process.lines("stderr").map((line) => pattern.exec(line)).filter((found) => found !== null)
     .map(([, time, term]) => ({ atMs: Date.parse(time), term: Number(term) }));
 }
 
-processes.test("a broker that is stopped in an orderly way hands over before it ends", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness);
+withTopic.test("a broker that is stopped in an orderly way hands over before it ends", async (cluster) => {
   const feed = new Feed(cluster, "t");
   await feed.progress(100);
   await cluster.leadersSettled();
@@ -92,7 +79,7 @@ processes.test("a broker that is stopped in an orderly way hands over before it 
   assertEquals(await leader.process.terminate(), 0);
   const endMs = Date.now();
   const { term } = logged(leader, "became leader").at(-1)!;
-  const isNext = (line: Logged) => line.term > term;
+  const isNext = (line: { term: number }) => line.term > term;
   await feed.progress(100);
   const next = await eventually("the next leader", () => {
     return cluster.brokers.flatMap((broker) => logged(broker, "became leader")).find(isNext);
@@ -105,16 +92,14 @@ processes.test("a broker that is stopped in an orderly way hands over before it 
   await assertComplete(cluster, feed.given);
 });
 
-processes.test("a broker that missed messages has them all when it leads", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness);
-  const late = cluster.brokers.find((broker) => broker !== undefined)!;
+withTopic.test("a broker that missed messages has them all when it leads", async (cluster) => {
+  const [late, other] = cluster.brokers;
   await late.process.kill();
   await cluster.done(["produce", "t"], asText(numberedLines(0, 2_000)));
   cluster.restart(late);
   await cluster.ready();
   // One of the other two dies: the majority for the next message includes the one that was away.
-  const others = cluster.brokers.filter((broker) => broker !== late);
-  await others[0].process.kill();
+  await other.process.kill();
   await cluster.done(["produce", "t"], "line 2000\n");
   await assertComplete(cluster, 2_001);
 });

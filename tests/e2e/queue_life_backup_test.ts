@@ -1,10 +1,9 @@
 /** Backups of a whole cluster, and what is made from them elsewhere. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { join } from "@std/path";
 import { existsSync } from "@std/fs";
 import { assertFails, eventually, type Harness, processes } from "./harness.ts";
-import { asText, numberedLines, QueueCluster } from "./queue_cluster.ts";
+import { asText, type ClusterShape, numberedLines, QueueCluster } from "./queue_cluster.ts";
 
 /** Everything a topic holds: offsets, keys, times, headers and values. */
 async function everything(cluster: QueueCluster, topic: string): Promise<string[]> {
@@ -13,18 +12,12 @@ async function everything(cluster: QueueCluster, topic: string): Promise<string[
 }
 
 async function settings(cluster: QueueCluster, topic: string): Promise<unknown> {
-  const { partitions, ...rest } = JSON.parse(
-    await cluster.done(["topic", "describe", topic, "--json"]),
-  );
+  const { partitions, ...rest } = await cluster.json("topic", "describe", topic);
   return { ...rest, partitions: partitions.length };
 }
 
-async function started(
-  harness: Harness,
-  brokerFlags: readonly string[] = [],
-  managerFlags: readonly string[] = [],
-) {
-  return await QueueCluster.started(harness, { managers: 1, brokerFlags, managerFlags });
+function started(harness: Harness, shape: ClusterShape = {}): Promise<QueueCluster> {
+  return QueueCluster.started(harness, { managers: 1, ...shape });
 }
 
 processes.test("topics, messages and offsets are the same in a cluster restored from a backup", async (harness) => {
@@ -40,7 +33,7 @@ processes.test("topics, messages and offsets are the same in a cluster restored 
   await source.done(["topic", "create", "deleted"]);
   await source.done(["consume", "deleted", "--group", "gone"]);
   await source.done(["topic", "delete", "deleted"]);
-  const file = join(harness.temporaryDirectory(), "all.backup");
+  const file = harness.temporaryPath("all.backup");
   const printed = await source.done(["cluster", "backup", file, "--with-data"]);
   assertEquals(printed, "2 topics and 5,001 messages backed up\n");
 
@@ -51,8 +44,8 @@ processes.test("topics, messages and offsets are the same in a cluster restored 
   assertEquals(await copy.done(["consume", "empty"]), "");
   assertEquals(await settings(copy, "orders"), await settings(source, "orders"));
   const lag = async (cluster: QueueCluster) => {
-    const printed = await cluster.done(["group", "describe", "billing", "--json"]);
-    return JSON.parse(printed).partitions.map((one: { lag: number }) => one.lag);
+    const { partitions } = await cluster.json("group", "describe", "billing");
+    return partitions.map((one: { lag: number }) => one.lag);
   };
   const [left, right] = await lag(copy);
   assertEquals([left, right], await lag(source));
@@ -61,7 +54,7 @@ processes.test("topics, messages and offsets are the same in a cluster restored 
 });
 
 processes.test("a log that no longer began at 0 has its offsets after a restore", async (harness) => {
-  const source = await started(harness, ["--segment-bytes", "64KiB"]);
+  const source = await started(harness, { brokerFlags: ["--segment-bytes", "64KiB"] });
   await source.done(["topic", "create", "t", "--retention-bytes", "64KiB"]);
   for (let at = 0; at < 6; at += 1) {
     await source.done(["produce", "t"], asText(numberedLines(at * 2_000, 2_000)));
@@ -74,7 +67,7 @@ processes.test("a log that no longer began at 0 has its offsets after a restore"
   // Nothing is dropped any more, once the leader has heard of this.
   await source.done(["topic", "alter", "t", "--retention-bytes", "1GiB"]);
   const { file, expected } = await eventually("a backup of a log that stays", async () => {
-    const file = join(harness.temporaryDirectory(), "t.backup");
+    const file = harness.temporaryPath("t.backup");
     const expected = await everything(source, "t");
     await source.done(["cluster", "backup", file, "--with-data"]);
     return (await everything(source, "t")).length === expected.length ? { file, expected } : null;
@@ -88,7 +81,7 @@ processes.test("without data only topics are restored, and a damaged backup is r
   const cluster = await started(harness);
   await cluster.createTopic("t", 3);
   await cluster.done(["produce", "t"], asText(numberedLines(0, 10)));
-  const file = join(harness.temporaryDirectory(), "topics.backup");
+  const file = harness.temporaryPath("topics.backup");
   assertEquals(
     await cluster.done(["cluster", "backup", file]),
     "1 topic and 0 messages backed up\n",
@@ -126,16 +119,14 @@ processes.test("settings of topics and work groups come back; a cluster of a low
   };
   assertEquals((await work(source, 3, 'read -r job; test "$job" != fails')).code, 0);
   await source.done(["produce", "jobs"], asText(["later"]));
-  const file = join(harness.temporaryDirectory(), "work.backup");
+  const file = harness.temporaryPath("work.backup");
   await source.done(["cluster", "backup", file, "--with-data"]);
 
   const copy = await started(harness);
   await copy.done(["cluster", "restore", file]);
   assertEquals(await settings(copy, "jobs"), await settings(source, "jobs"));
   const described = async (cluster: QueueCluster) => {
-    const { settings, lanes } = JSON.parse(
-      await cluster.done(["group", "describe", "mail", "--json"]),
-    );
+    const { settings, lanes } = await cluster.json("group", "describe", "mail");
     return { settings, lanes };
   };
   await eventually("both homes to know the end of the topic", async () => {
@@ -147,7 +138,8 @@ processes.test("settings of topics and work groups come back; a cluster of a low
   });
   assertStringIncludes((await work(copy, 1, "cat")).stdout, "later");
 
-  const low = await started(harness, ["--max-level", "1"], ["--max-level", "1"]);
+  const first = ["--max-level", "1"];
+  const low = await started(harness, { brokerFlags: first, managerFlags: first });
   const refused = await low.run(["cluster", "restore", file]);
   assertFails(refused, 1, "the cluster is of level 1, which does not have that yet");
   assertEquals(await low.done(["topic", "list"]), "");

@@ -1,8 +1,8 @@
 /** Brokers that join, leave, die for good and return, without a restart of any other process. */
 
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { assertAllThere, Feed } from "./feed.ts";
-import { assertFails, eventually, type Harness, processes } from "./harness.ts";
+import { assertFails, eventually, type Harness, jsonLines, processes } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 async function started(
@@ -30,17 +30,12 @@ async function loads(cluster: QueueCluster): Promise<Record<string, [number, num
 
 /** Waits until the brokers' numbers of replicas, and of leaders, differ by at most one. */
 async function evenedOut(cluster: QueueCluster): Promise<void> {
-  let last = "";
   await eventually("even loads", async () => {
     const all = Object.values(await loads(cluster));
-    last = JSON.stringify(all);
-    const even = [0, 1].every((at) => {
-      const counts = all.map((load) => load[at]);
-      return Math.max(...counts) - Math.min(...counts) <= 1;
-    });
-    return even;
-  }).catch((error) => {
-    throw new Error(`${error.message}; ${last}`);
+    for (const counts of [0, 1].map((at) => all.map((load) => load[at]))) {
+      assert(Math.max(...counts) - Math.min(...counts) <= 1, JSON.stringify(all));
+    }
+    return true;
   });
 }
 
@@ -56,7 +51,7 @@ processes.test("a fourth and fifth broker that join under load get their share b
   await feed.progress(100);
   await feed.finish();
   assertEquals((await loads(cluster)).b5[0], 6);
-  await assertAllThere(cluster, "t", feed.given);
+  await assertAllThere(cluster, feed.given);
 });
 
 processes.test("with --rebalance off only the command evens out, and it moves what was placed by hand", async (harness) => {
@@ -66,13 +61,8 @@ processes.test("with --rebalance off only the command evens out, and it moves wh
   await cluster.ready();
   assertEquals((await loads(cluster)).b4, [0, 0]);
   const printed = await cluster.done(["cluster", "rebalance", "--json"]);
-  const lines = printed.trim().split("\n").map((line) => JSON.parse(line));
-  assertEquals(lines.map(({ broker, hosted }) => [broker, hosted]), [
-    ["b1", 3],
-    ["b2", 3],
-    ["b3", 3],
-    ["b4", 3],
-  ]);
+  const hosted = jsonLines(printed).map(({ broker, hosted }) => [broker, hosted]);
+  assertEquals(hosted, [["b1", 3], ["b2", 3], ["b3", 3], ["b4", 3]]);
   await evenedOut(cluster);
   // Nothing is left to do, so that the same command again ends at once.
   await cluster.done(["cluster", "rebalance"]);
@@ -99,20 +89,18 @@ processes.test("a broker is drained under load, interrupted and repeated, and th
   assertFails(await cluster.run(["cluster", "remove", "b2"]), 1, "drain it first");
   const interrupted = cluster.start("cluster", "drain", leaving.id);
   await interrupted.line("stderr", /b1 leads \d+ partitions? and holds \d+ replica/);
-  interrupted.signal("SIGINT");
-  await interrupted.status();
+  await interrupted.interrupt();
   assertEquals(await cluster.done(["cluster", "drain", leaving.id]), "b1 is empty\n");
   await cluster.hosts(leaving, 0);
   assertEquals((await loads(cluster)).b1, [0, 0]);
   await feed.progress(100);
   assertEquals(await cluster.done(["cluster", "remove", leaving.id]), "b1 is removed\n");
-  assertEquals(await leaving.process.status(), 1, "it learns of it, and ends");
-  assertStringIncludes(leaving.process.text("stderr"), "removed from the cluster");
+  await leaving.process.fails(1, "removed from the cluster");
   assertEquals(Object.keys(await loads(cluster)), ["b2", "b3", "b4"]);
   assertFails(await cluster.run(["cluster", "drain", second.id]), 1, "not_enough_brokers");
   await feed.finish();
   await cluster.allOk();
-  await assertAllThere(cluster, "t", feed.given);
+  await assertAllThere(cluster, feed.given);
 });
 
 processes.test("a drain ends when another command cancels it, a move says for which dead broker it waits", async (harness) => {
@@ -130,8 +118,7 @@ processes.test("a drain ends when another command cancels it, a move says for wh
   const words = ["cluster", "move", "t/0", "--to", "b2,b1,b4"];
   const move = cluster.start(...words);
   await move.line("stderr", /it waits for b4: dead/);
-  move.signal("SIGINT");
-  assertEquals(await move.status(), 130);
+  assertEquals(await move.interrupt(), 130);
   joined.process.signal("SIGCONT");
   assertEquals(await cluster.done(words), "t/0 is on b2, b1, b4\n");
 });
@@ -143,8 +130,7 @@ processes.test("a broker that stays dead is replaced, learns that when it return
   await feed.progress(100);
   const [victim] = cluster.brokers;
   await victim.process.kill();
-  await eventually("its replicas to be elsewhere", async () => {
-    const { brokers, partitions } = await cluster.status();
+  await cluster.until("its replicas to be elsewhere", ({ brokers, partitions }) => {
     const replaced = brokers.find(({ id }) => id === victim.id)?.held === 0;
     return replaced && partitions.every(({ state }) => state === "ok");
   });
@@ -152,7 +138,7 @@ processes.test("a broker that stays dead is replaced, learns that when it return
   cluster.restart(victim);
   await cluster.hosts(victim, 0);
   await feed.finish();
-  await assertAllThere(cluster, "t", feed.given);
+  await assertAllThere(cluster, feed.given);
   await victim.process.kill();
   // It may have got replicas of the homes of groups meanwhile.
   await eventually("its removal", () => cluster.done(["cluster", "remove", victim.id]));

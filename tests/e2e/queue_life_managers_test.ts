@@ -1,12 +1,11 @@
 /** Managers that are replaced while everything runs. */
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { assertComplete, Feed } from "./feed.ts";
 import { assertFails, eventually, processes, sleep } from "./harness.ts";
-import { QueueCluster } from "./queue_cluster.ts";
+import { QueueCluster, withTopic } from "./queue_cluster.ts";
 
-processes.test("every manager is replaced, one dead and the leading one too, and brokers and clients follow", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness);
+withTopic.test("every manager is replaced, one dead and the leading one too, and brokers and clients follow", async (cluster) => {
   const feed = new Feed(cluster, "t");
   await feed.progress(100);
   const former = [...cluster.managers];
@@ -20,8 +19,7 @@ processes.test("every manager is replaced, one dead and the leading one too, and
     const [, present] = known;
     const taken = [old.id, `${present.id}=${present.address}`];
     const refused = await cluster.run(["cluster", "replace-manager", ...taken]);
-    assertEquals(refused.code, 1, "one that is a manager already replaces none");
-    assertStringIncludes(refused.stderr, `${present.id} is a member already`);
+    assertFails(refused, 1, `${present.id} is a member already`);
     const printed = await cluster.done(["cluster", "replace-manager", ...words]);
     assertStringIncludes(printed, `${added.id} votes`);
     // Once more is no harm, and changes nothing.
@@ -57,28 +55,20 @@ processes.test("every manager is replaced, one dead and the leading one too, and
 
 processes.test("a lone manager is replaced, and what makes no sense is refused", async (harness) => {
   const cluster = await QueueCluster.started(harness, { managers: 1, brokers: 1 });
-  const refusals: [string[], RegExp][] = [
-    [["m9", "m8=127.0.0.1:1"], /the members are m1/],
-    [["m1", "m1=127.0.0.1:1"], /needs a name of its own/],
-    [["m1", "m2"], /expected one NEW=HOST:PORT/],
-  ];
-  for (const [words, reason] of refusals) {
-    const { code, stderr } = await cluster.run(["cluster", "replace-manager", ...words]);
-    assert(code === 1 || code === 2, stderr);
-    assert(reason.test(stderr), stderr);
-  }
+  const replace = (...words: string[]) => cluster.run(["cluster", "replace-manager", ...words]);
+  assertFails(await replace("m9", "m8=127.0.0.1:1"), 1, "the members are m1");
+  assertFails(await replace("m1", "m1=127.0.0.1:1"), 1, "needs a name of its own");
+  assertFails(await replace("m1", "m2"), 2, "expected one NEW=HOST:PORT");
   const [old] = cluster.managers;
   const waiting = cluster.start("cluster", "replace-manager", "m1", "m2=127.0.0.1:1");
   await waiting.line("stderr", /m2 is invited: start it at 127.0.0.1:1/);
-  waiting.signal("SIGINT");
-  await waiting.status();
+  await waiting.interrupt();
   const added = cluster.addManager("m3");
   await cluster.done(["cluster", "replace-manager", "m1", `m3=${added.address}`]);
   assertEquals(await old.process.status(), 1);
   cluster.managers.shift();
   cluster.turnTo([added]);
-  await eventually("the broker to be heard by the new one", async () => {
-    const { brokers } = await cluster.status();
+  await cluster.until("the broker to be heard by the new one", ({ brokers }) => {
     return brokers[0].lastHeartbeatMs !== null;
   });
 });

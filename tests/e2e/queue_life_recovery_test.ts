@@ -14,8 +14,7 @@ async function produce(cluster: QueueCluster, first: number, count: number): Pro
 
 /** Waits until these are dead and all others are heard: one that starts may count as dead, too. */
 async function declaredDead(cluster: QueueCluster, ...dead: Server[]): Promise<void> {
-  await eventually("brokers to be declared dead", async () => {
-    const { brokers } = await cluster.status();
+  await cluster.until("brokers to be declared dead", ({ brokers }) => {
     return brokers.every(({ id, alive, lastHeartbeatMs }) =>
       dead.some((one) => one.id === id) ? !alive : alive && lastHeartbeatMs !== null
     );
@@ -27,10 +26,8 @@ async function declaredDead(cluster: QueueCluster, ...dead: Server[]): Promise<v
  * it: a follower may lack the last messages.
  */
 async function knownEnd(cluster: QueueCluster, endOffset: number): Promise<Server> {
-  return await eventually(`the managers to know offset ${endOffset}`, async () => {
-    const { partitions: [known] } = await cluster.status();
-    if (known.endOffset !== endOffset) return null;
-    return cluster.brokers.find(({ id }) => id === known.leader);
+  return await cluster.until(`a known end of ${endOffset}`, ({ partitions: [known] }) => {
+    return known.endOffset === endOffset && cluster.brokers.find(({ id }) => id === known.leader);
   });
 }
 
@@ -83,7 +80,7 @@ processes.test("a partition goes on from its survivor, above all offsets known; 
   const expected = asText([...numberedLines(0, 500), ...numberedLines(1_000, 3)]);
   assertEquals(await cluster.done(["consume", "t"]), expected);
 
-  for (const broker of lost) cluster.restart(broker);
+  cluster.restart(...lost);
   await cluster.ready();
   await cluster.allOk();
   for (const broker of lost) assert(hasSetAside(cluster, broker), `${broker.id} keeps its data`);
@@ -116,7 +113,7 @@ processes.test("a consumer that read what was lost gets every message that comes
   await acknowledge(11, 100);
   for (const broker of lost) await broker.process.kill();
   await producer.kill();
-  for (const server of away) cluster.restart(server);
+  cluster.restart(...away);
   await declaredDead(cluster, ...lost);
   await cluster.done(["cluster", "recover", "t/0", "--accept-loss"]);
   await produce(cluster, 111, 150);
@@ -140,7 +137,7 @@ processes.test("a recovered partition gets its replicas on other brokers, and a 
   cluster.restart(survivor);
   await cluster.allOk();
   assertEquals(await cluster.done(["consume", "t"]), asText(numberedLines(0, 1_000)));
-  for (const broker of lost) cluster.restart(broker);
+  cluster.restart(...lost);
   await cluster.ready();
   for (const broker of lost) {
     await cluster.hosts(broker, 0);

@@ -3,16 +3,11 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { assertFails, eventually, processes } from "./harness.ts";
-import { asText, numberedLines, QueueCluster, type Server } from "./queue_cluster.ts";
+import { asText, numberedLines, QueueCluster, type Server, withTopic } from "./queue_cluster.ts";
 
-interface Partition {
-  readonly partition: number;
-  readonly state: string;
-  readonly voters: readonly string[];
-}
-
-async function describe(cluster: QueueCluster, topic: string): Promise<readonly Partition[]> {
-  return JSON.parse(await cluster.done(["topic", "describe", topic, "--json"])).partitions;
+async function describe(cluster: QueueCluster, topic: string) {
+  const { partitions } = await cluster.json("topic", "describe", topic);
+  return partitions as readonly { readonly state: string; readonly voters: readonly string[] }[];
 }
 
 async function allOk(cluster: QueueCluster, topic: string): Promise<void> {
@@ -22,8 +17,7 @@ async function allOk(cluster: QueueCluster, topic: string): Promise<void> {
   });
 }
 
-processes.test("a partition moves to brokers that joined later, while messages flow", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness);
+withTopic.test("a partition moves to brokers that joined later, while messages flow", async (cluster) => {
   const former = [...cluster.brokers];
   const joined = ["b4", "b5", "b6"].map((id) => cluster.addBroker(id));
   await cluster.ready();
@@ -49,10 +43,7 @@ processes.test("a partition that was moved away and back is whole", async (harne
   for (const [round, to] of moves.entries()) {
     await cluster.done(["produce", "t"], asText(lines.slice(100 * round, 100 * round + 100)));
     // A broker that still deletes its former replica refuses a new one for a moment.
-    await eventually(
-      `the move to ${to}`,
-      () => cluster.done(["cluster", "move", "t/0", "--to", to]),
-    );
+    await eventually("the move", () => cluster.done(["cluster", "move", "t/0", "--to", to]));
   }
   assertEquals((await describe(cluster, "t"))[0].voters.toSorted(), ["b1", "b2", "b4"]);
   await (await cluster.leader("t")).process.kill();
@@ -129,20 +120,14 @@ function rot(directory: string): void {
 }
 
 /** A manager as the leader sees it. */
-async function manager(
-  cluster: QueueCluster,
-  server: Server,
-): Promise<{ id: string; replicaId: string; role: string }> {
+async function manager(cluster: QueueCluster, server: Server) {
   const { managers } = JSON.parse((await cluster.run(["cluster", "status", "--json"])).stdout);
   return managers.find(({ id }: { id: string }) => id === server.id);
 }
 
-for (
-  const [fault, damage] of [
-    ["lost", (directory: string) => Deno.removeSync(directory, { recursive: true })],
-    ["rotted", rot],
-  ] as const
-) {
+const lose = (directory: string) => Deno.removeSync(directory, { recursive: true });
+
+for (const [fault, damage] of [["lost", lose], ["rotted", rot]] as const) {
   processes.test(`a manager whose disk is ${fault} is taken in again and counts`, async (harness) => {
     const cluster = await QueueCluster.withTopic(harness, 3);
     const [victim, other] = cluster.managers;

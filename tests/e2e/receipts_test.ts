@@ -1,22 +1,20 @@
 import { assertEquals } from "@std/assert";
-import { join } from "@std/path";
-import { processes } from "./harness.ts";
+import { jsonLines, processes } from "./harness.ts";
 import { asText, numberedLines, QueueCluster } from "./queue_cluster.ts";
 
 processes.test("receipts prove after a kill of all brokers that nothing acknowledged was lost", async (harness) => {
   const cluster = await QueueCluster.withTopic(harness, 3);
-  const file = join(harness.temporaryDirectory(), "sent.jsonl");
+  const file = harness.temporaryPath("sent.jsonl");
   const lines = asText(numberedLines(0, 5_000));
   await cluster.done(["produce", "t", "--receipts", file], lines);
-  await Promise.all(cluster.brokers.map(({ process }) => process.kill()));
+  await cluster.kill(...cluster.brokers);
   const impatient = await cluster.run(["verify", "--receipts", file, "--timeout", "300ms"]);
   assertEquals([impatient.code, impatient.stdout], [3, ""]);
-  for (const broker of cluster.brokers) cluster.restart(broker);
+  cluster.restart(...cluster.brokers);
   const verified = await cluster.run(["verify", "--receipts", file]);
   assertEquals([verified.code, verified.stdout], [0, "0 of 5,000 lost, 0 changed\n"]);
 
-  const [first, second, ...rest] = Deno.readTextFileSync(file).trimEnd().split("\n")
-    .map((line) => JSON.parse(line));
+  const [first, second, ...rest] = jsonLines(Deno.readTextFileSync(file));
   const forged = [{ ...first, offset: 9_999 }, { ...second, digest: "0".repeat(32) }, ...rest];
   // As an editor of Windows saves it.
   const text = forged.map((line) => `${JSON.stringify(line)}\r\n`).join("");

@@ -3,7 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { assertAllThere, Feed } from "./feed.ts";
-import { eventually, freePort, processes } from "./harness.ts";
+import { eventually, freeAddress, isRunning, processes } from "./harness.ts";
 import { Servers } from "./servers.ts";
 
 processes.test("one server has topics at once, for every kind of client at one address, and keeps them", async (harness) => {
@@ -55,7 +55,7 @@ processes.test("one server becomes three under load, and then any of them may be
   await feed.progress(100);
   await feed.finish();
   cluster.bootstrap = addresses.slice(1).join(",");
-  await assertAllThere(cluster, "t", feed.given);
+  await assertAllThere(cluster, feed.given);
 });
 
 processes.test("without the first of two servers, recover goes on from the copy of the second", async (harness) => {
@@ -95,7 +95,7 @@ processes.test("three servers with one command line found one cluster, and a clu
   await cluster.ready();
   await servers.grown(3, 3);
   await cluster.createTopic("t");
-  const apart = `127.0.0.1:${freePort()}`;
+  const apart = freeAddress();
   const alone = ["server", "--listen", apart, "--data", join(cluster.data, "alone")];
   const founder = harness.start(...alone);
   await founder.line("stderr", /registered/);
@@ -110,8 +110,7 @@ processes.test("a server with three cores has a broker on each, started again al
   const servers = new Servers(harness);
   const { cluster } = servers;
   const alive = (names: readonly string[]) =>
-    eventually(`${names}`, async () => {
-      const { brokers } = await cluster.status();
+    cluster.until(`${names}`, ({ brokers }) => {
       const found = brokers.filter((broker) => broker.alive).map(({ id }) => id);
       return found.join() === names.join();
     });
@@ -139,17 +138,8 @@ processes.test("a server with three cores has a broker on each, started again al
   await alive(["s"]);
   await feed.progress(100);
   await feed.finish();
-  await assertAllThere(cluster, "t", feed.given);
+  await assertAllThere(cluster, feed.given);
   const parts = [...Deno.readDirSync(join(cluster.data, "1"))].map(({ name }) => name);
   assertEquals(parts.sort(), ["broker", "manager"]);
   assertEquals(await fewer.terminate(), 0);
 });
-
-function isRunning(pid: number): boolean {
-  try {
-    Deno.kill(pid, "SIGCONT");
-    return true;
-  } catch {
-    return false;
-  }
-}

@@ -1,11 +1,11 @@
 /** Up to three `trilog server` processes. */
 
 import { join } from "@std/path";
-import { eventually, freePort, type Harness, type Running } from "./harness.ts";
+import { freeAddress, type Harness, type Running } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 export class Servers {
-  readonly addresses = [1, 2, 3].map(() => `127.0.0.1:${freePort()}`);
+  readonly addresses = [1, 2, 3].map(freeAddress);
   /** Clients of the servers. */
   readonly cluster: QueueCluster;
 
@@ -29,12 +29,11 @@ export class Servers {
 
   /** Waits for so many brokers and voting managers, and copies and voters of every partition. */
   async grown(servers: number, voters: number): Promise<void> {
-    await eventually(`${servers} servers, of which ${voters} vote`, async () => {
-      const { managers, brokers, partitions } = await this.cluster.status();
+    const what = `${servers} servers, of which ${voters} vote`;
+    await this.cluster.until(what, ({ managers, brokers, partitions }) => {
       const voting = managers.filter(({ role }) => role !== "learner").length;
-      const done = managers.length === servers && voting === voters && brokers.length >= servers &&
+      return managers.length === servers && voting === voters && brokers.length >= servers &&
         partitions.every((one) => one.replicas.length === servers && one.voters.length === voters);
-      return done;
     });
   }
 }

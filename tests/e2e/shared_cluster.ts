@@ -22,8 +22,7 @@ export function sharedCluster(
   let started: Promise<QueueCluster> | null = null;
   const start = async () => {
     harness = new Harness(await binary());
-    const cluster = await QueueCluster.started(harness, shape);
-    return cluster;
+    return await QueueCluster.started(harness, shape);
   };
   Deno.test.afterAll(async () => await harness?.dispose());
   let tests = 0;

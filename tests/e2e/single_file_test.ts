@@ -6,24 +6,15 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
+import { binary, processes, skippedIf, sleep } from "./harness.ts";
 
-const ROOT = join(import.meta.dirname!, "..", "..");
-const FILE = join(ROOT, "dist", "trilog");
-
-if (!existsSync(FILE)) {
-  const { success, stderr } = await new Deno.Command("sh", {
-    args: [join(ROOT, "compile.sh")],
-    env: { DENO: Deno.execPath() },
-    stdout: "null",
-    stderr: "piped",
-  }).output();
-  if (!success) throw new Error(new TextDecoder().decode(stderr));
-}
+const FILE = await binary();
 
 /** A user other than root, for a test that root runs. */
 const UNPRIVILEGED = 65_534;
 
 const selfExtracting = firstBytes(FILE) === "#!";
+const unpacking = skippedIf(!selfExtracting);
 
 function firstBytes(path: string): string {
   using file = Deno.openSync(path);
@@ -47,16 +38,6 @@ async function run(cache: string, words: readonly string[], file = FILE) {
   return { code, stdout: decoder.decode(stdout), stderr: decoder.decode(stderr) };
 }
 
-/** A cache directory of its own, removed afterwards. */
-async function withCache(body: (cache: string) => Promise<void>): Promise<void> {
-  const cache = await Deno.makeTempDir({ prefix: "trilog-cache-" });
-  try {
-    await body(cache);
-  } finally {
-    await Deno.remove(cache, { recursive: true });
-  }
-}
-
 /** What lies in the cache, but for what deno keeps there itself. */
 function unpacked(cache: string): string[] {
   return [...Deno.readDirSync(join(cache, "trilog"))].map(({ name }) => name)
@@ -64,181 +45,146 @@ function unpacked(cache: string): string[] {
     .sort();
 }
 
-Deno.test("six first starts at once all work, and leave one copy of everything", async () => {
-  await withCache(async (cache) => {
-    const runs = await Promise.all(Array.from({ length: 6 }, () => run(cache, ["--version"])));
-    for (const { code, stdout, stderr } of runs) {
-      assertMatch(stdout, /^trilog \d+\.\d+\.\d+ \(.*levels \d+ to \d+\)\n$/);
-      assertEquals([code, stderr], [0, ""]);
-    }
-    if (selfExtracting) assertEquals(unpacked(cache), ["deno-HASH", "trilog-HASH"]);
-  });
+processes.test("six first starts at once all work, and leave one copy of everything", async (harness) => {
+  const cache = harness.temporaryDirectory();
+  const runs = await Promise.all(Array.from({ length: 6 }, () => run(cache, ["--version"])));
+  for (const { code, stdout, stderr } of runs) {
+    assertMatch(stdout, /^trilog \d+\.\d+\.\d+ \(.*levels \d+ to \d+\)\n$/);
+    assertEquals([code, stderr], [0, ""]);
+  }
+  if (selfExtracting) assertEquals(unpacked(cache), ["deno-HASH", "trilog-HASH"]);
 });
 
-Deno.test("the single file keeps exit statuses, streams and arguments with spaces", async () => {
-  await withCache(async (cache) => {
-    const wrong = await run(cache, ["comple tions", "*"]);
-    assertEquals([wrong.code, wrong.stdout], [2, ""]);
-    assertStringIncludes(wrong.stderr, "trilog comple tions: there is no such command");
-    const script = await run(cache, ["completions", "bash"]);
-    assertEquals(script.code, 0);
-    assertStringIncludes(script.stdout, "complete -F _trilog trilog");
-  });
+processes.test("the single file keeps exit statuses, streams and arguments with spaces", async (harness) => {
+  const cache = harness.temporaryDirectory();
+  const wrong = await run(cache, ["comple tions", "*"]);
+  assertEquals([wrong.code, wrong.stdout], [2, ""]);
+  assertStringIncludes(wrong.stderr, "trilog comple tions: there is no such command");
+  const script = await run(cache, ["completions", "bash"]);
+  assertEquals(script.code, 0);
+  assertStringIncludes(script.stdout, "complete -F _trilog trilog");
 });
 
-Deno.test("the single file has the page of the lab in it", async () => {
-  await withCache(async (cache) => {
-    const page = join(cache, "lab.html");
-    assertEquals((await run(cache, ["lab", "--export", page])).code, 0);
-    assertStringIncludes(await Deno.readTextFile(page), "script-src 'sha256-");
-  });
+processes.test("the single file has the page of the lab in it", async (harness) => {
+  const cache = harness.temporaryDirectory();
+  const page = join(cache, "lab.html");
+  assertEquals((await run(cache, ["lab", "--export", page])).code, 0);
+  assertStringIncludes(await Deno.readTextFile(page), "script-src 'sha256-");
 });
 
-Deno.test("a user without privileges starts a server again in its data directory", async () => {
-  await withCache(async (home) => {
-    const [file, data] = [join(home, "program"), join(home, "data")];
-    Deno.copyFileSync(FILE, file);
-    Deno.mkdirSync(data);
-    const isRoot = Deno.uid() === 0;
-    for (const path of isRoot ? [home, file, data] : []) {
-      Deno.chownSync(path, UNPRIVILEGED, UNPRIVILEGED);
-    }
-    const address = "127.0.0.1:0";
-    const server = new Deno.Command(file, {
-      args: [
-        "manager",
-        "--id",
-        "m1",
-        "--listen",
-        address,
-        "--peers",
-        `m1=${address}`,
-        "--data",
-        data,
-      ],
-      env: { HOME: home, XDG_CACHE_HOME: home, XDG_STATE_HOME: home, NO_COLOR: "1" },
-      cwd: home,
-      stdout: "null",
-      stderr: "piped",
-      ...(isRoot ? { uid: UNPRIVILEGED, gid: UNPRIVILEGED } : {}),
-    }).spawn();
-    let said = "";
-    for await (const text of server.stderr.pipeThrough(new TextDecoderStream())) {
-      const listened = said.includes("listening on");
-      said += text;
-      if (!listened && said.includes("listening on")) server.kill("SIGTERM");
-    }
-    assertStringIncludes(said, "listening on");
-    assertEquals((await server.status).code, 0);
-  });
+processes.test("a user without privileges starts a server again in its data directory", async (harness) => {
+  const home = harness.temporaryDirectory();
+  const [file, data] = [join(home, "program"), join(home, "data")];
+  Deno.copyFileSync(FILE, file);
+  Deno.mkdirSync(data);
+  const isRoot = Deno.uid() === 0;
+  for (const path of isRoot ? [home, file, data] : []) {
+    Deno.chownSync(path, UNPRIVILEGED, UNPRIVILEGED);
+  }
+  const address = "127.0.0.1:0";
+  const server = new Deno.Command(file, {
+    args: [
+      "manager",
+      "--id",
+      "m1",
+      "--listen",
+      address,
+      "--peers",
+      `m1=${address}`,
+      "--data",
+      data,
+    ],
+    env: { HOME: home, XDG_CACHE_HOME: home, XDG_STATE_HOME: home, NO_COLOR: "1" },
+    cwd: home,
+    stdout: "null",
+    stderr: "piped",
+    ...(isRoot ? { uid: UNPRIVILEGED, gid: UNPRIVILEGED } : {}),
+  }).spawn();
+  let said = "";
+  for await (const text of server.stderr.pipeThrough(new TextDecoderStream())) {
+    const listened = said.includes("listening on");
+    said += text;
+    if (!listened && said.includes("listening on")) server.kill("SIGTERM");
+  }
+  assertStringIncludes(said, "listening on");
+  assertEquals((await server.status).code, 0);
 });
 
-Deno.test({
-  name: "a first start killed in the middle leaves nothing that a later one trips over",
-  ignore: !selfExtracting,
-  async fn() {
-    await withCache(async (cache) => {
-      for (let round = 0; round < 3; round += 1) {
-        const child = start(cache, ["--version"]);
-        // Killed once the directory is there: before, in or after the unpacking.
-        while (!existsSync(join(cache, "trilog"))) await new Promise((go) => setTimeout(go, 1));
-        for (let wait = 0; wait < round * 10; wait += 1) {
-          await new Promise((go) => setTimeout(go, 1));
-        }
-        child.kill("SIGKILL");
-        await child.output();
-      }
-      assertEquals((await run(cache, ["--version"])).code, 0);
-      const whole = unpacked(cache).filter((name) => !name.endsWith(".tmp"));
-      assertEquals(whole, ["deno-HASH", "trilog-HASH"]);
-    });
-  },
+unpacking.test("a first start killed in the middle leaves nothing that a later one trips over", async (harness) => {
+  const cache = harness.temporaryDirectory();
+  for (let round = 0; round < 3; round += 1) {
+    const child = start(cache, ["--version"]);
+    // Killed once the directory is there: before, in or after the unpacking.
+    while (!existsSync(join(cache, "trilog"))) await sleep(1);
+    for (let wait = 0; wait < round * 10; wait += 1) await sleep(1);
+    child.kill("SIGKILL");
+    await child.output();
+  }
+  assertEquals((await run(cache, ["--version"])).code, 0);
+  const whole = unpacked(cache).filter((name) => !name.endsWith(".tmp"));
+  assertEquals(whole, ["deno-HASH", "trilog-HASH"]);
 });
 
-Deno.test({
-  name: "a copy that lost its last bytes says so and unpacks nothing half",
-  ignore: !selfExtracting,
-  async fn() {
-    await withCache(async (cache) => {
-      const damaged = join(cache, "damaged");
-      await Deno.copyFile(FILE, damaged);
-      await Deno.truncate(damaged, (await Deno.stat(damaged)).size - 1);
-      const { code, stdout, stderr } = await run(cache, ["--version"], damaged);
-      assertEquals([code, stdout], [1, ""]);
-      assertStringIncludes(stderr, "the bytes on disk are not those written");
-      assertEquals(unpacked(cache), ["trilog-HASH"]);
-    });
-  },
+unpacking.test("a copy that lost its last bytes says so and unpacks nothing half", async (harness) => {
+  const cache = harness.temporaryDirectory();
+  const damaged = join(cache, "damaged");
+  await Deno.copyFile(FILE, damaged);
+  await Deno.truncate(damaged, (await Deno.stat(damaged)).size - 1);
+  const { code, stdout, stderr } = await run(cache, ["--version"], damaged);
+  assertEquals([code, stdout], [1, ""]);
+  assertStringIncludes(stderr, "the bytes on disk are not those written");
+  assertEquals(unpacked(cache), ["trilog-HASH"]);
 });
 
-Deno.test({
-  name: "a cache that cannot be written is named",
-  ignore: !selfExtracting,
-  async fn() {
-    await withCache(async (cache) => {
-      const occupied = join(cache, "file");
-      await Deno.writeTextFile(occupied, "");
-      const { code, stderr } = await run(occupied, ["--version"]);
-      assertEquals(code, 1);
-      assertStringIncludes(stderr, `Cannot unpack into ${occupied}/trilog: no permission`);
-    });
-  },
+unpacking.test("a cache that cannot be written is named", async (harness) => {
+  const cache = harness.temporaryDirectory();
+  const occupied = join(cache, "file");
+  await Deno.writeTextFile(occupied, "");
+  const { code, stderr } = await run(occupied, ["--version"]);
+  assertEquals(code, 1);
+  assertStringIncludes(stderr, `Cannot unpack into ${occupied}/trilog: no permission`);
 });
 
-Deno.test({
-  name: "without a home it unpacks into a temporary directory of this user",
-  ignore: !selfExtracting,
-  async fn() {
-    await withCache(async (directory) => {
-      const env = { PATH: Deno.env.get("PATH")!, TMPDIR: directory };
-      const options = { args: ["--version"], env, clearEnv: true };
-      assertEquals((await new Deno.Command(FILE, options).output()).code, 0);
-      assertEquals([...Deno.readDirSync(directory)].map(({ name }) => name), [
-        `trilog-${Deno.uid()}`,
-      ]);
-    });
-  },
+unpacking.test("without a home it unpacks into a temporary directory of this user", async (harness) => {
+  const directory = harness.temporaryDirectory();
+  const env = { PATH: Deno.env.get("PATH")!, TMPDIR: directory };
+  const options = { args: ["--version"], env, clearEnv: true };
+  assertEquals((await new Deno.Command(FILE, options).output()).code, 0);
+  const names = [...Deno.readDirSync(directory)].map(({ name }) => name);
+  assertEquals(names, [`trilog-${Deno.uid()}`]);
 });
 
-Deno.test({
-  name: "attack: files that lie in the cache already are run",
-  ignore: !selfExtracting,
-  async fn() {
-    await withCache(async (cache) => {
-      assertEquals((await run(cache, ["--version"])).code, 0);
-      const directory = join(cache, "trilog");
-      assertEquals(Deno.statSync(directory).mode! & 0o777, 0o700);
-      const names = [...Deno.readDirSync(directory)].map(({ name }) => name);
-      const program = join(directory, names.find((name) => name.startsWith("trilog-"))!);
-      const runtime = join(directory, names.find((name) => name.startsWith("deno-"))!);
-      const main = join(program, "main.js");
-      for (const file of [main, runtime]) {
-        // An emptied program made every command exit with 0, in silence.
-        Deno.truncateSync(file);
-        assertMatch((await run(cache, ["--version"])).stdout, /^trilog /);
-      }
-      for (const file of [main, program]) {
-        const planted = join(cache, "planted");
-        Deno.renameSync(file, planted);
-        Deno.symlinkSync(planted, file);
-        assertEquals((await run(cache, ["--version"])).code, 0);
-        assertEquals(Deno.lstatSync(file).isSymlink, false);
-        Deno.removeSync(planted, { recursive: true });
-      }
-    });
-  },
+unpacking.test("attack: files that lie in the cache already are run", async (harness) => {
+  const cache = harness.temporaryDirectory();
+  assertEquals((await run(cache, ["--version"])).code, 0);
+  const directory = join(cache, "trilog");
+  assertEquals(Deno.statSync(directory).mode! & 0o777, 0o700);
+  const names = [...Deno.readDirSync(directory)].map(({ name }) => name);
+  const program = join(directory, names.find((name) => name.startsWith("trilog-"))!);
+  const runtime = join(directory, names.find((name) => name.startsWith("deno-"))!);
+  const main = join(program, "main.js");
+  for (const file of [main, runtime]) {
+    // An emptied program made every command exit with 0, in silence.
+    Deno.truncateSync(file);
+    assertMatch((await run(cache, ["--version"])).stdout, /^trilog /);
+  }
+  for (const file of [main, program]) {
+    const planted = join(cache, "planted");
+    Deno.renameSync(file, planted);
+    Deno.symlinkSync(planted, file);
+    assertEquals((await run(cache, ["--version"])).code, 0);
+    assertEquals(Deno.lstatSync(file).isSymlink, false);
+    Deno.removeSync(planted, { recursive: true });
+  }
 });
 
-Deno.test({
-  name: "attack: another user's cache directory is taken",
-  ignore: !selfExtracting || Deno.uid() !== 0,
-  async fn() {
-    await withCache(async (cache) => {
-      Deno.mkdirSync(join(cache, "trilog"));
-      Deno.chownSync(join(cache, "trilog"), 65_534, 65_534);
-      const { code, stdout, stderr } = await run(cache, ["--version"]);
-      assertEquals([code, stdout], [1, ""]);
-      assertStringIncludes(stderr, "it belongs to another user");
-    });
-  },
+const asRoot = skippedIf(!selfExtracting || Deno.uid() !== 0);
+
+asRoot.test("attack: another user's cache directory is taken", async (harness) => {
+  const cache = harness.temporaryDirectory();
+  Deno.mkdirSync(join(cache, "trilog"));
+  Deno.chownSync(join(cache, "trilog"), UNPRIVILEGED, UNPRIVILEGED);
+  const { code, stdout, stderr } = await run(cache, ["--version"]);
+  assertEquals([code, stdout], [1, ""]);
+  assertStringIncludes(stderr, "it belongs to another user");
 });

@@ -2,8 +2,8 @@
 
 import { assert } from "@std/assert";
 import { assertComplete, Feed } from "./feed.ts";
-import { eventually, nowMs, processes, sleep } from "./harness.ts";
-import { QueueCluster, type Server } from "./queue_cluster.ts";
+import { eventually, nowMs, sleep } from "./harness.ts";
+import { QueueCluster, type Server, withTopic } from "./queue_cluster.ts";
 
 const ON_MS = 40;
 const OFF_MS = 360;
@@ -33,8 +33,7 @@ function elections(cluster: QueueCluster): number {
     .filter((line) => line.includes("became leader")).length;
 }
 
-processes.test("servers that run 40 ms of each 400 ms keep their leaders, and nothing is lost", async (harness) => {
-  const cluster = await QueueCluster.withTopic(harness);
+withTopic.test("servers that run 40 ms of each 400 ms keep their leaders, and nothing is lost", async (cluster) => {
   await cluster.createTopic("quiet", PARTITIONS);
   await cluster.allOk();
   await cluster.homesMade();

@@ -3,25 +3,18 @@ import {
   assertFails,
   eventually,
   type Harness,
+  isRunning,
+  onLinux,
   portBlock,
   processes,
   type Running,
-  skippedIf,
   withHarness,
 } from "./harness.ts";
-
-interface Process {
-  readonly role: string;
-  readonly id: string;
-  readonly address: string;
-  readonly http?: string;
-  readonly pid: number;
-}
 
 interface Up {
   readonly running: Running;
   readonly bootstrap: string;
-  readonly processes: readonly Process[];
+  readonly processes: readonly { id: string; address: string; http?: string; pid: number }[];
 }
 
 async function up(harness: Harness, data: string, base: number, ...more: string[]): Promise<Up> {
@@ -29,15 +22,6 @@ async function up(harness: Harness, data: string, base: number, ...more: string[
   const running = harness.start("up", ...flags);
   const { text } = await running.line("stdout", /^\{/, { patienceMs: 60_000 });
   return { running, ...JSON.parse(text) };
-}
-
-function isAlive(pid: number): boolean {
-  try {
-    Deno.kill(pid, "SIGCONT");
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 processes.test("up brings a cluster, stops it cleanly, and finds everything again", async (harness) => {
@@ -49,12 +33,10 @@ processes.test("up brings a cluster, stops it cleanly, and finds everything agai
   assertEquals(first.processes[0].http, `127.0.0.1:${base + 201}`);
   assertEquals(first.processes[3].http, undefined);
   assertEquals(first.processes[3].address, `127.0.0.1:${base + 101}`);
-  const run = (args: string[], input = "") =>
-    harness.run([...args, "--bootstrap", first.bootstrap], input);
-  assertEquals((await run(["topic", "create", "t"])).code, 0);
-  assertEquals((await run(["produce", "t"], "kept\n")).code, 0);
+  await harness.done(["topic", "create", "t", "--bootstrap", first.bootstrap]);
+  await harness.done(["produce", "t", "--bootstrap", first.bootstrap], "kept\n");
   assertEquals(await first.running.terminate(), 0);
-  for (const { pid } of first.processes) assert(!isAlive(pid), `${pid} has ended`);
+  for (const { pid } of first.processes) assert(!isRunning(pid), `${pid} has ended`);
   // Every server is at a new address now, and the metadata hold the old ones.
   const second = await up(harness, data, base + 10);
   const moved = ["--bootstrap", second.bootstrap];
@@ -102,14 +84,13 @@ Deno.test("up prints how to start a server that died, or starts it itself", asyn
     await running.line("stderr", /^b2 has ended/);
     const { text } = await running.line("stderr", /^b2 is back: process \d+$/);
     const pid = Number(text.split(" ").at(-1));
-    assert(pid !== broker.pid && isAlive(pid), text);
+    assert(pid !== broker.pid && isRunning(pid), text);
     await eventually("b2 to be alive again", async () => {
       const args = ["cluster", "status", "--json", "--bootstrap", bootstrap];
       const { brokers } = JSON.parse((await harness.run(args)).stdout);
       return brokers.find((one: { id: string }) => one.id === "b2")?.alive;
     });
-    running.signal("SIGINT");
-    assertEquals(await running.status(), 0);
+    assertEquals(await running.interrupt(), 0);
   });
 });
 
@@ -148,13 +129,12 @@ processes.test("after kill -9 of up the next one names its servers, and adds the
   const pids = /this ends them: kill ([\d ]+) \(/.exec(refused.stderr)![1].split(" ").map(Number);
   assertEquals(pids.sort(), first.processes.map(({ pid }) => pid).sort());
   for (const pid of pids) Deno.kill(pid, "SIGTERM");
-  await eventually("its servers to end", () => pids.some(isAlive) ? null : true);
+  await eventually("its servers to end", () => pids.some(isRunning) ? null : true);
   const { running, bootstrap } = await up(harness, data, base, "--managers", "4");
   const { stdout } = await harness.run(["cluster", "status", "--json", "--bootstrap", bootstrap]);
   const ids = JSON.parse(stdout).managers.map(({ id }: { id: string }) => id);
   assertEquals(ids, ["m1", "m2", "m3", "m4"]);
-  const removal = ["cluster", "remove-manager", "m4", "--bootstrap", bootstrap];
-  assertEquals((await harness.run(removal)).code, 0);
+  await harness.done(["cluster", "remove-manager", "m4", "--bootstrap", bootstrap]);
   assertEquals(await running.terminate(), 0);
   // A manager that was removed stays so.
   const last = await up(harness, data, base, "--managers", "4");
@@ -174,8 +154,6 @@ function processWith(text: string): number | null {
   }
   return null;
 }
-
-const onLinux = skippedIf(Deno.build.os !== "linux");
 
 onLinux.test("up says which server it waits for while that one does not start", async (harness) => {
   const base = portBlock();

@@ -1,6 +1,6 @@
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, processes } from "./harness.ts";
+import { assertFails, eventually, jsonLines, processes } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
 processes.test("users do what they may on every server, also over HTTP, until a right is revoked", async (harness) => {
@@ -13,14 +13,15 @@ processes.test("users do what they may on every server, also over HTTP, until a 
     return ["--user", user, "--password-file", file];
   };
   const [root, shop] = [login("root"), login("shop")];
-  const refusal = async (args: readonly string[], input = "") => {
-    const { code, stderr } = await cluster.run(args, input);
-    assertEquals(code, 1, stderr);
-    return stderr;
-  };
+  const refused = async (words: string, ...args: string[]) =>
+    assertFails(await cluster.run(args), 1, words);
   const add = ["user", "add", "--new-password-file"];
-  const first = await refusal([...add, join(directory, "shop"), "shop"]);
-  assertStringIncludes(first, "the first user must administer the cluster");
+  await refused(
+    "the first user must administer the cluster",
+    ...add,
+    join(directory, "shop"),
+    "shop",
+  );
   await cluster.done([...add, join(directory, "root"), "root", "--admin"]);
   await cluster.done(["user", "add", "shop", ...root], "password of shop\n");
   await cluster.done(["grant", "shop", "produce", "ord*", ...root]);
@@ -31,9 +32,8 @@ processes.test("users do what they may on every server, also over HTTP, until a 
     return (await cluster.run(["produce", "orders", ...shop], "one\n")).code === 0;
   });
   assertEquals(await cluster.done(["consume", "orders", ...root]), "one\n");
-  const lacks = "user shop has no right consume for orders";
-  assertStringIncludes(await refusal(["consume", "orders", ...shop]), lacks);
-  assertStringIncludes(await refusal(["topic", "delete", "orders", ...shop]), "no right admin");
+  await refused("user shop has no right consume for orders", "consume", "orders", ...shop);
+  await refused("no right admin", "topic", "delete", "orders", ...shop);
 
   const url = `http://${cluster.managers[0].http}/consumer/register?topic=orders`;
   const ask = async (headers: Record<string, string>) => {
@@ -44,11 +44,8 @@ processes.test("users do what they may on every server, also over HTTP, until a 
   const basic = (user: string) => ({
     authorization: `Basic ${btoa(`${user}:password of ${user}`)}`,
   });
-  assertEquals([await ask({}), await ask(basic("shop")), await ask(basic("root"))], [
-    401,
-    403,
-    200,
-  ]);
+  const statuses = [await ask({}), await ask(basic("shop")), await ask(basic("root"))];
+  assertEquals(statuses, [401, 403, 200]);
 
   // Users see the state of all groups, and the words of entries that they may read.
   for (const [subject, words] of [["managers", "grant"], ["orders/0", "1 message"]]) {
@@ -62,12 +59,9 @@ processes.test("users do what they may on every server, also over HTTP, until a 
 
   // What is done over HTTP is noted as the user's, with the address of the user's machine.
   const topics = `http://${cluster.managers[0].http}/topics?name=web`;
-  for (const [user, status] of [["shop", 403], ["root", 200]] as const) {
+  for (const [user, status, code] of [["shop", 403, "not_authorized"], ["root", 200]] as const) {
     const response = await fetch(topics, { method: "POST", headers: basic(user) });
-    assertEquals([response.status, await response.json().then(({ code }) => code)], [
-      status,
-      status === 403 ? "not_authorized" : undefined,
-    ]);
+    assertEquals([response.status, (await response.json()).code], [status, code]);
   }
 
   await cluster.done(["revoke", "shop", "produce", "ord*", ...root]);
@@ -83,7 +77,7 @@ processes.test("users do what they may on every server, also over HTTP, until a 
   ];
   await eventually("the refusals in the audit log", async () => {
     const audit = ["cluster", "audit", "--last", "100", "--json", ...root];
-    const acts = (await cluster.done(audit)).trim().split("\n").map((line) => JSON.parse(line));
+    const acts = jsonLines(await cluster.done(audit));
     const shown = acts.map(({ who, from, act, outcome }) => {
       assertEquals(/^127\.0\.0\.1:\d+$/.test(from), true, from);
       return `${who}: ${act}: ${outcome}`;

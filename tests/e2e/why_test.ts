@@ -1,4 +1,4 @@
-import { assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { eventually, processes } from "./harness.ts";
 import { QueueCluster } from "./queue_cluster.ts";
 
@@ -10,8 +10,7 @@ processes.test("why says who sent a message, when each replica had it, and what 
   // The first job fails until it is dead.
   const words = ["--group", "workers", "--retries", "0", "--bootstrap", cluster.bootstrap];
   const work = harness.start("work", "t", ...words, "--", "false");
-  const lookAt = async (offset: number) =>
-    JSON.parse(await cluster.done(["why", `t/0@${offset}`, "--json"]));
+  const lookAt = (offset: number) => cluster.json("why", `t/0@${offset}`);
   const life = await eventually("the job to be dead", async () => {
     const life = await lookAt(1);
     const dead = life.groups.find(({ state }: { state: string }) => state === "dead");
@@ -24,11 +23,8 @@ processes.test("why says who sent a message, when each replica had it, and what 
   assertMatch(life.sender.host, /^127\.0\.0\.1/);
   assertEquals(life.replicas.length, 3);
   for (const { committed, silent } of life.replicas) {
-    assertEquals([committed.fromMs >= sentMs, committed.toMs <= Date.now(), silent], [
-      true,
-      true,
-      null,
-    ]);
+    assert(committed.fromMs >= sentMs && committed.toMs <= Date.now(), JSON.stringify(committed));
+    assertEquals(silent, null);
   }
   const states = life.groups.map(({ group, state, tries }: Record<string, unknown>) =>
     [group, state, tries].join(" ")

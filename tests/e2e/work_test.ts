@@ -1,29 +1,26 @@
 /** Work groups: a command for each message, shared by workers that are killed like everything else. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { join } from "@std/path";
 import { eventually, type Harness, processes } from "./harness.ts";
-import { numberedLines, QueueCluster } from "./queue_cluster.ts";
+import { asText, numberedLines, QueueCluster } from "./queue_cluster.ts";
 
 /**
  * A command that appends a line for each job that it finishes to a file. Of a worker that is killed it
  * may get none.
  */
 function noting(harness: Harness) {
-  const file = join(harness.temporaryDirectory(), "done");
+  const file = harness.temporaryPath("done");
   Deno.writeTextFileSync(file, "");
   const lines = () => Deno.readTextFileSync(file).split("\n").slice(0, -1);
-  const command = (
-    rest: string,
-  ) => ["sh", "-c", `read -r line; [ "$line" ] || exit 1; ${rest}; echo "$line" >> ${file}`];
-  return { command, lines };
+  const script = (rest: string) =>
+    `read -r line; [ "$line" ] || exit 1; ${rest}; echo "$line" >> ${file}`;
+  return { command: (rest: string) => ["sh", "-c", script(rest)], lines };
 }
 
 processes.test("every job is done while workers, brokers and managers are killed (-9)", async (harness) => {
-  const cluster = await QueueCluster.started(harness);
-  await cluster.done(["topic", "create", "t", "--partitions", "2"]);
+  const cluster = await QueueCluster.withTopic(harness, 2);
   const wanted = numberedLines(0, 400);
-  await cluster.done(["produce", "t"], wanted.map((line) => `${line}\n`).join(""));
+  await cluster.done(["produce", "t"], asText(wanted));
   const { command, lines } = noting(harness);
   const flags = ["--group", "g", "--parallel", "4", "--lease", "2s", "--backoff", "100ms"];
   const managers = ["--bootstrap", cluster.bootstrap];
@@ -53,7 +50,7 @@ processes.test("every job is done while workers, brokers and managers are killed
   assert(lines().length < 500, `${lines().length} commands for 400 jobs`);
   // A command has written its line before its worker says so, and that may have been killed.
   await eventually("all jobs to be finished", async () => {
-    const { lanes } = JSON.parse(await cluster.done(["group", "describe", "g", "--json"]));
+    const { lanes } = await cluster.json("group", "describe", "g");
     const left = lanes.map(({ open, dead }: { open: number; dead: number }) => open + dead);
     return left.join() === "0,0";
   });
@@ -65,31 +62,10 @@ processes.test("a job that fails is tried again, then its copy is among the dead
   await cluster.done(["produce", "t"], "good\nbad\nbusy\nhopeless\n");
   const { command, lines } = noting(harness);
   const verdict = 'case "$line" in bad) exit 1;; hopeless) exit 9;; esac';
-  const rules = [
-    "--retries",
-    "2",
-    "--backoff",
-    "50ms",
-    "--reject-status",
-    "9",
-    "--dead-letters",
-    "dead",
-  ];
   const summary = await harness.run([
-    "work",
-    "t",
-    "--group",
-    "g",
-    ...rules,
-    "--max",
-    "6",
-    "--parallel",
-    "4",
-    "--json",
-    "--bootstrap",
-    cluster.bootstrap,
-    "--",
-    ...command(verdict),
+    ...["work", "t", "--group", "g", "--retries", "2", "--backoff", "50ms"],
+    ...["--reject-status", "9", "--dead-letters", "dead", "--max", "6", "--parallel", "4"],
+    ...["--json", "--bootstrap", cluster.bootstrap, "--", ...command(verdict)],
   ]);
   assertEquals(summary.code, 0, summary.stderr);
   assertEquals(JSON.parse(summary.stdout), { done: 2, failed: 3, "put back": 0, "given up": 1 });
@@ -100,8 +76,7 @@ processes.test("a job that fails is tried again, then its copy is among the dead
     return copies.length === 2 ? copies.map((line) => JSON.parse(line)) : null;
   });
   assertEquals(dead.map(({ value }) => value).sort(), ["bad", "hopeless"]);
-  const lane = async () =>
-    JSON.parse(await cluster.done(["group", "describe", "g", "--json"])).lanes[0];
+  const lane = async () => (await cluster.json("group", "describe", "g")).lanes[0];
   await eventually("no dead job to be left", async () => (await lane()).dead === 0);
   const refused = await cluster.run(["consume", "t", "--group", "g"]);
   assert(refused.code !== 0 && refused.stderr.includes("trilog work"), refused.stderr);
@@ -114,8 +89,7 @@ processes.test("a job that fails is tried again, then its copy is among the dead
 });
 
 processes.test("over HTTP a job is taken, renewed and finished; one that is not comes again", async (harness) => {
-  const cluster = await QueueCluster.started(harness, { http: true });
-  await cluster.done(["topic", "create", "t"]);
+  const cluster = await QueueCluster.withTopic(harness, 1, { http: true });
   await cluster.done(["produce", "t"], "one\ntwo\n");
   const ask = async (act: string, fields: object) => {
     const body = JSON.stringify(fields);
@@ -143,6 +117,6 @@ processes.test("over HTTP a job is taken, renewed and finished; one that is not 
   const [again] = await take(1);
   assertEquals([again.message, again.attempt], ["two", 2]);
   await ask("reject", { job: again.job });
-  const { from, to, tries } = JSON.parse(await cluster.done(["group", "dead", "g", "--json"]));
+  const { from, to, tries } = await cluster.json("group", "dead", "g");
   assertEquals([from, to, tries], [1, 2, 2]);
 });

@@ -7,7 +7,7 @@ import { portBlock, processes } from "../e2e/harness.ts";
 const PATIENCE_MS = 180_000;
 
 processes.test("money, keys and messages are right while servers are killed and cut off", async (harness) => {
-  const page = `${harness.temporaryDirectory()}/run.html`;
+  const page = harness.temporaryPath("run.html");
   const process = harness.start(
     ...["chaos", "--workload", "bank,register,queue", "--chaos", "kill,one-way"],
     ...["--duration", "3s", "--seed", "4", "--base-port", String(portBlock()), "--html", page],

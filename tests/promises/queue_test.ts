@@ -1,6 +1,6 @@
 /** What the README promises of the queue, once each, on one cluster of real processes. */
 
-import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { assertAccessible, launch, openPage } from "../clients/browser.ts";
 import { withoutRepeats } from "../clients/kafka/client.ts";
 import { kafkaClients } from "../clients/kafka/present.ts";
@@ -72,14 +72,11 @@ test("a dead broker is explained, and after kill -9 of every server all is there
   await cluster.createTopic(topic);
   await cluster.done(["produce", topic], text);
   await cluster.brokers[1].process.kill();
-  await eventually("b2 to be missed", async () => {
-    const { stdout } = await cluster.run(["explain"]);
-    assertMatch(stdout, /b2/);
-    return true;
-  });
+  await eventually(
+    "b2 to be missed",
+    async () => /b2/.test((await cluster.run(["explain"])).stdout),
+  );
   await cluster.done(["produce", topic], "with two of three\n");
-  await Promise.all(cluster.servers.map(({ process }) => process.kill()));
-  for (const server of cluster.servers) cluster.restart(server);
-  await cluster.ready();
+  await cluster.crashAll();
   assertStringIncludes(await cluster.done(["consume", topic]), `${text}with two of three\n`);
 });

@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { make, MemoryPersister, Network } from "trilog/raft";
 import * as present from "trilog/client";
-import { eventually, freePort } from "../e2e/harness.ts";
+import { eventually, freeAddress, jsonLines, ROOT } from "../e2e/harness.ts";
 import { type Library, messagesOf } from "../releases/messages.ts";
 import { Program } from "../releases/program.ts";
 import { metricLines } from "../releases/service_surface.ts";
@@ -44,9 +44,7 @@ function assertSame(actual: Json, expected: Json): void {
 }
 
 function metricsOf(release: string): string[] {
-  const surface = Deno.readTextFileSync(
-    join(import.meta.dirname!, "..", "releases", release, "surface.txt"),
-  );
+  const surface = Deno.readTextFileSync(join(ROOT, "tests/releases", release, "surface.txt"));
   const metrics = surface.split("\n").filter((line) => line.startsWith("metric "));
   assertEquals(metrics.length > 50, true);
   return metrics;
@@ -58,7 +56,7 @@ async function withStored(
   test: (folder: string, answers: Answers) => Promise<void>,
 ): Promise<void> {
   const folder = Deno.makeTempDirSync({ prefix: "trilog-stored-" });
-  const kept = join(import.meta.dirname!, "..", "releases", release);
+  const kept = join(ROOT, "tests/releases", release);
   try {
     unpackInto(folder, Deno.readFileSync(join(kept, "stored")));
     await test(folder, JSON.parse(Deno.readTextFileSync(join(kept, "answers.json"))));
@@ -71,9 +69,8 @@ async function withStored(
 
 /** Three managers, the first with HTTP, and three brokers. */
 async function startQueue(data: string): Promise<{ bootstrap: string; http: string }> {
-  const address = () => `127.0.0.1:${freePort()}`;
-  const managers = [1, 2, 3].map((at) => [`m${at}`, address()]);
-  const http = address();
+  const managers = [1, 2, 3].map((at) => [`m${at}`, freeAddress()]);
+  const http = freeAddress();
   const peers = managers.map((pair) => pair.join("=")).join(",");
   const bootstrap = managers.map(([, listen]) => listen).join(",");
   for (const [id, listen] of managers) {
@@ -81,7 +78,7 @@ async function startQueue(data: string): Promise<{ bootstrap: string; http: stri
     await program.serve(["manager", ...own, ...id === "m1" ? ["--http", http] : []]);
   }
   for (const id of ["b1", "b2", "b3"]) {
-    const own = ["--id", id, "--listen", address(), "--data", join(data, id)];
+    const own = ["--id", id, "--listen", freeAddress(), "--data", join(data, id)];
     await program.serve(["broker", ...own, "--managers", bootstrap]);
   }
   return { bootstrap, http: `http://${http}` };
@@ -93,14 +90,10 @@ async function done(words: readonly string[], input?: string): Promise<string> {
   return stdout;
 }
 
-function jsonLines(text: string): Json[] {
-  return text.trimEnd().split("\n").map((line) => JSON.parse(line));
-}
-
 /** Three nodes of the bank or the store; gives what a client of theirs is started with. */
 async function startNodes(app: "atm" | "kv", data: string): Promise<readonly string[]> {
   const numbers = [1, 2, 3];
-  const addresses = numbers.map(() => `127.0.0.1:${freePort()}`);
+  const addresses = numbers.map(freeAddress);
   const names = numbers.map((at) => `${app[0]}${at}`);
   const peers = names.map((name, at) => `${name}=${addresses[at]}`).join(",");
   for (const [at, name] of names.entries()) {
@@ -149,10 +142,7 @@ for (const release of RELEASES) {
         };
         await checkPositions();
         // From the next level on they are kept elsewhere.
-        await eventually("the level to rise", async () => {
-          await done(["cluster", "level", "--raise", "--bootstrap", bootstrap]);
-          return true;
-        });
+        await eventually("the level to rise", () => done(["cluster", "level", "--raise", ...at]));
         // A partition hands them over when it is written to.
         await eventually("a home to have the positions of a partition", async () => {
           await program.run(["consume", "logs", "--group", "probe", "--max", "1", ...at]);
@@ -197,11 +187,8 @@ for (const release of RELEASES) {
         persister.replace(read("state"), read("snapshot"));
         const peers = applied.map((_, to) => network.end(`${me}`, `${to}`));
         const server = make(peers, me, persister, (message) => {
-          texts.push(
-            new TextDecoder().decode(
-              message.kind === "command" ? message.command : message.snapshot,
-            ),
-          );
+          const bytes = message.kind === "command" ? message.command : message.snapshot;
+          texts.push(new TextDecoder().decode(bytes));
         });
         network.serve(`${me}`, (request) => server.handle(request));
         return server;

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { eventually, withHarness } from "../e2e/harness.ts";
+import { eventually, onLinux } from "../e2e/harness.ts";
 
 const PAGE = new URL("../../docs/security.md", import.meta.url);
 
@@ -23,51 +23,45 @@ function commandBlocks(network: string): string[] {
   return blocks.map(([, commands]) => commands.replaceAll("10.0.0.", network));
 }
 
-Deno.test({
-  name: "the commands for three machines make a cluster with TLS, as they are written",
-  // Only there does every address of 127.0.0.0/8 lead to the machine itself.
-  ignore: Deno.build.os !== "linux",
-  async fn() {
-    await withHarness(async (harness) => {
-      const root = harness.temporaryDirectory();
-      const network = `127.${1 + Deno.pid % 250}.7.`;
-      const [secrets, copy, start, use] = commandBlocks(network);
-      Deno.mkdirSync(join(root, "bin"));
-      Deno.symlinkSync(harness.binary, join(root, "bin", "trilog"));
-      for (const [name, text] of [["ssh", SSH], ["scp", SCP]]) {
-        Deno.writeTextFileSync(join(root, "bin", name), text, { mode: 0o755 });
-      }
-      const shell = (directory: string, commands: string) => {
-        const settings = `export MACHINES='${root}' PATH='${join(root, "bin")}':"$PATH"`;
-        const script = `${settings}; cd '${join(root, directory)}' || exit; ${commands}`;
-        return harness.startCommand("bash", "-c", script);
-      };
-      const hosts = [1, 2, 3].map((number) => `${network}${number}`);
-      for (const directory of ["desk", ...hosts]) Deno.mkdirSync(join(root, directory));
-      assertEquals(await shell("desk", `set -e\n${secrets}${copy}`).status(), 0);
-      const machines = hosts.map((host, at) => {
-        const own = start.replace(`N=1 H=${network}1\n`, `N=${at + 1} H=${host}\n`);
-        return shell(host, `${own}trap 'kill $(jobs -p)' TERM; wait; wait`);
-      });
-      try {
-        const expected = [
-          "created topic logs with 1 partition",
-          "HEALTHY: 3 brokers alive",
-          '{"status":"success","topics":["logs"]}',
-        ];
-        // A topic that is asked for while the servers start may be made without an answer.
-        const look = use.replace(/^(trilog topic create|curl) .*\n/gm, "");
-        await eventually("the servers", async () => await shell("desk", look).status() === 0);
-        let shown = "";
-        await eventually("the cluster to serve its clients", async () => {
-          const client = shell("desk", use);
-          await client.status();
-          shown += client.text("stdout");
-          return expected.every((part) => shown.includes(part));
-        });
-      } finally {
-        await Promise.all(machines.map((machine) => machine.terminate()));
-      }
+// Only there does every address of 127.0.0.0/8 lead to the machine itself.
+onLinux.test("the commands for three machines make a cluster with TLS, as they are written", async (harness) => {
+  const root = harness.temporaryDirectory();
+  const network = `127.${1 + Deno.pid % 250}.7.`;
+  const [secrets, copy, start, use] = commandBlocks(network);
+  Deno.mkdirSync(join(root, "bin"));
+  Deno.symlinkSync(harness.binary, join(root, "bin", "trilog"));
+  for (const [name, text] of [["ssh", SSH], ["scp", SCP]]) {
+    Deno.writeTextFileSync(join(root, "bin", name), text, { mode: 0o755 });
+  }
+  const shell = (directory: string, commands: string) => {
+    const settings = `export MACHINES='${root}' PATH='${join(root, "bin")}':"$PATH"`;
+    const script = `${settings}; cd '${join(root, directory)}' || exit; ${commands}`;
+    return harness.startCommand("bash", "-c", script);
+  };
+  const hosts = [1, 2, 3].map((number) => `${network}${number}`);
+  for (const directory of ["desk", ...hosts]) Deno.mkdirSync(join(root, directory));
+  assertEquals(await shell("desk", `set -e\n${secrets}${copy}`).status(), 0);
+  const machines = hosts.map((host, at) => {
+    const own = start.replace(`N=1 H=${network}1\n`, `N=${at + 1} H=${host}\n`);
+    return shell(host, `${own}trap 'kill $(jobs -p)' TERM; wait; wait`);
+  });
+  try {
+    const expected = [
+      "created topic logs with 1 partition",
+      "HEALTHY: 3 brokers alive",
+      '{"status":"success","topics":["logs"]}',
+    ];
+    // A topic that is asked for while the servers start may be made without an answer.
+    const look = use.replace(/^(trilog topic create|curl) .*\n/gm, "");
+    await eventually("the servers", async () => await shell("desk", look).status() === 0);
+    let shown = "";
+    await eventually("the cluster to serve its clients", async () => {
+      const client = shell("desk", use);
+      await client.status();
+      shown += client.text("stdout");
+      return expected.every((part) => shown.includes(part));
     });
-  },
+  } finally {
+    await Promise.all(machines.map((machine) => machine.terminate()));
+  }
 });

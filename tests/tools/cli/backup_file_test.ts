@@ -1,5 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { join } from "@std/path";
+import { dirname } from "@std/path";
 import { crc32 } from "node:zlib";
 import { checkWhole } from "../../../lib/tools/operations/restore.ts";
 import {
@@ -11,10 +11,11 @@ import {
 import { pack } from "../../../lib/base/msgpack.ts";
 import { USUAL_SETTINGS } from "../../../lib/queue/groups/work_rules.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { replaced, temporaryDirectory } from "../../surroundings.ts";
+import { replaced, temporaryFile } from "../../surroundings.ts";
 import { throwsWith } from "../../refusals.ts";
 
-const files = (directory: string) => [...Deno.readDirSync(directory)].map(({ name }) => name);
+/** The files of the directory that `path` is in. */
+const beside = (path: string) => [...Deno.readDirSync(dirname(path))].map(({ name }) => name);
 const end: Part = { kind: "end", topics: 0, messages: 0 };
 
 const topic = {
@@ -33,20 +34,17 @@ function write(path: string, overwrite: boolean, ...parts: Part[]): void {
 }
 
 Deno.test("a backup that was ended leaves no file behind", () => {
-  const directory = temporaryDirectory();
-  const path = join(directory, "a.backup");
+  const path = temporaryFile("a.backup");
   const writer = new BackupWriter(path, false);
   writer.add(end);
   writer.abandon();
-  assertEquals(files(directory), []);
+  assertEquals(beside(path), []);
   write(path, false, end);
-  assertEquals(files(directory), ["a.backup"]);
+  assertEquals(beside(path), ["a.backup"]);
 });
 
 Deno.test("a backup says which level a cluster needs, and older builds read what is not new", () => {
-  const directory = temporaryDirectory();
-  const path = join(directory, "a.backup");
-
+  const path = temporaryFile("a.backup");
   const group = { kind: "work_group", group: "g", settings: USUAL_SETTINGS };
   const options = [{ name: "segment.bytes", value: "1" }];
   for (const [level, part] of [[1, topic], [2, { ...topic, options }], [2, group]]) {
@@ -59,39 +57,35 @@ Deno.test("a backup says which level a cluster needs, and older builds read what
 });
 
 Deno.test("a backup replaces a file only with --overwrite", () => {
-  const directory = temporaryDirectory();
-  const path = join(directory, "a.backup");
+  const path = temporaryFile("a.backup");
   write(path, false, end);
-  const code = () => assertThrows(() => write(path, false, topic, end), TrilogError).code;
-  assertEquals(code(), "file_exists");
+  throwsWith("file_exists", () => write(path, false, topic, end));
   assertEquals([...readBackup(path)], [end]);
   write(path, true, topic, end);
   assertEquals([...readBackup(path)].length, 2);
-  assertEquals(files(directory), ["a.backup"]);
+  assertEquals(beside(path), ["a.backup"]);
 });
 
 Deno.test("a file that appears while the backup is made is not replaced", () => {
-  const directory = temporaryDirectory();
-  const path = join(directory, "a.backup");
+  const path = temporaryFile("a.backup");
   const writer = new BackupWriter(path, false);
   writer.add(end);
   Deno.writeTextFileSync(path, "mine");
-  assertEquals(assertThrows(() => writer.finish(), TrilogError).code, "file_exists");
+  throwsWith("file_exists", () => writer.finish());
   writer.abandon();
-  assertEquals(files(directory), ["a.backup"]);
+  assertEquals(beside(path), ["a.backup"]);
   assertEquals(Deno.readTextFileSync(path), "mine");
 });
 
 Deno.test("a backup that takes longer than the time to the next one is not replaced by its half", () => {
-  const directory = temporaryDirectory();
-  const path = join(directory, "a.backup");
+  const path = temporaryFile("a.backup");
   const first = new BackupWriter(path, true);
   throwsWith("file_exists", () => new BackupWriter(path, true));
   first.add(end);
   first.finish();
   assertEquals([...readBackup(path)], [end]);
   write(path, true, topic, end);
-  assertEquals(files(directory), ["a.backup"]);
+  assertEquals(beside(path), ["a.backup"]);
 });
 
 Deno.test("without locks a backup does not give its name to half of the next one", () => {
@@ -99,31 +93,28 @@ Deno.test("without locks a backup does not give its name to half of the next one
     throw new Error("Operation not supported (os error 95)");
   };
   using _ = replaced(Deno.FsFile.prototype, { tryLockSync });
-  const directory = temporaryDirectory();
-  const path = join(directory, "a.backup");
+  const path = temporaryFile("a.backup");
   const first = new BackupWriter(path, true);
   const second = new BackupWriter(path, true);
-  assertEquals(assertThrows(() => first.finish(), TrilogError).code, "file_exists");
+  throwsWith("file_exists", () => first.finish());
   first.abandon();
   second.add(end);
   second.finish();
   assertEquals([...readBackup(path)], [end]);
-  assertEquals(files(directory), ["a.backup"]);
+  assertEquals(beside(path), ["a.backup"]);
 });
 
 Deno.test("a backup that cannot get its name leaves no file behind", () => {
-  const directory = temporaryDirectory();
-  const path = join(directory, "a.backup");
+  const path = temporaryFile("a.backup");
   const writer = new BackupWriter(path, true);
   Deno.mkdirSync(path);
   assertThrows(() => writer.finish(), TrilogError);
   writer.abandon();
-  assertEquals(files(directory), ["a.backup"]);
+  assertEquals(beside(path), ["a.backup"]);
 });
 
 Deno.test("a backup goes to no file that another user has put under its temporary name", () => {
-  const directory = temporaryDirectory();
-  const [path, foreign] = [join(directory, "a.backup"), join(directory, "foreign")];
+  const [path, foreign] = ["a.backup", "foreign"].map(temporaryFile);
   Deno.writeTextFileSync(foreign, "", { mode: 0o666 });
   for (const put of [Deno.linkSync, Deno.symlinkSync]) {
     put(foreign, `${path}.tmp`);
@@ -134,9 +125,8 @@ Deno.test("a backup goes to no file that another user has put under its temporar
 });
 
 Deno.test("attack 12: a restore reads nothing into topics that the file itself does not make", () => {
-  const directory = temporaryDirectory();
+  const path = temporaryFile("crafted.backup");
   const refusal = (...parts: Part[]) => {
-    const path = join(directory, "crafted.backup");
     write(path, true, ...parts);
     return assertThrows(() => checkWhole(path), TrilogError).message.replace(path, "FILE");
   };
@@ -149,13 +139,9 @@ Deno.test("attack 12: a restore reads nothing into topics that the file itself d
     refusal(topic, { kind: "position", group: "g", topic: "t", partition: 1, offset: 5 }),
     "Cannot read backup FILE: it has no topic for t/1",
   );
-  assertEquals(
-    refusal(topic, topic),
-    "Cannot read backup FILE: t is in it twice",
-  );
+  assertEquals(refusal(topic, topic), "Cannot read backup FILE: t is in it twice");
   const named = [["constructor", 5], [5], "text", ["__proto__"]];
   for (const payload of named.map((part) => pack(part))) {
-    const path = join(directory, "named.backup");
     const header = new Uint8Array(20);
     header.set(new TextEncoder().encode("trilogBK"));
     const view = new DataView(header.buffer);
@@ -163,6 +149,6 @@ Deno.test("attack 12: a restore reads nothing into topics that the file itself d
     view.setUint32(12, payload.length, true);
     view.setUint32(16, crc32(payload), true);
     Deno.writeFileSync(path, new Uint8Array([...header, ...payload]));
-    assertEquals(assertThrows(() => checkWhole(path), TrilogError).code, "corrupt");
+    throwsWith("corrupt", () => checkWhole(path));
   }
 });

@@ -26,7 +26,7 @@ Deno.test("a topic that is deleted while it is backed up does not end the backup
   const client = {
     offset: (_topic: string, _partition: number, at: string) =>
       Promise.resolve(at === "latest" ? 6 : 0),
-    partitionRequest: (_topic: string, _partition: number, _: unknown, { offset }: FetchedFrom) =>
+    partitionRequest: (_topic: string, _at: number, _: unknown, { offset }: { offset: number }) =>
       offset === 0
         ? Promise.resolve({ batches: [batchAt(0)] })
         : Promise.reject(new TrilogError("no_such_topic", "Cannot use topic t: it is gone")),
@@ -61,22 +61,13 @@ Deno.test("groups and topics that are deleted while groups are asked do not end 
   assertEquals(await allPositions(client), [kept]);
 });
 
-interface FetchedFrom {
-  readonly offset: number;
-}
-
 Deno.test("a group that a Kafka client has put beyond the end is restored at the end", async () => {
   const committed: unknown[] = [];
   const client = {
     producer: () => ({ flush: () => Promise.resolve() }),
     newRequestId: () => "r",
     managers: { request: () => Promise.resolve({ generation: 1, born: 1 }) },
-    partitionRequest: (
-      _topic: string,
-      _partition: number,
-      { name }: NamedMethod,
-      request: object,
-    ) => {
+    partitionRequest: (_topic: string, _at: number, { name }: NamedMethod, request: object) => {
       if (name === "broker.commit") committed.push(request);
       return Promise.resolve({});
     },

@@ -1,16 +1,13 @@
 import { assertEquals } from "@std/assert";
 import { Child } from "../../../lib/tools/cli/children.ts";
+import { variable } from "../../surroundings.ts";
 
 const ignore = Deno.build.os !== "linux";
 
 /** A server that is a shell script. */
 function serverOf(script: string, logFile: string): Child {
-  const { TRILOG_EXECUTABLE: before } = Deno.env.toObject();
-  Deno.env.set("TRILOG_EXECUTABLE", "/bin/sh");
-  const child = new Child({ id: "b1", words: ["-c", script], logFile });
-  if (before === undefined) Deno.env.delete("TRILOG_EXECUTABLE");
-  else Deno.env.set("TRILOG_EXECUTABLE", before);
-  return child;
+  using _ = variable("TRILOG_EXECUTABLE", "/bin/sh");
+  return new Child({ id: "b1", words: ["-c", script], logFile });
 }
 
 for (const logFile of ["/dev/full", "/no/such/directory/b1.log"]) {

@@ -66,15 +66,12 @@ printf '%s\\n' "\${COMPREPLY[@]}"`;
 }
 
 for (const shell of SHELLS) {
-  Deno.test({
-    name: `the script for ${shell} is well formed`,
-    ignore: findProgram(shell) === null,
-    async fn() {
-      const file = temporaryFile("completions");
-      await Deno.writeTextFile(file, completionScript(shell, commands));
-      const { code, stderr } = await new Deno.Command(shell, { args: ["-n", file] }).output();
-      assertEquals([code, new TextDecoder().decode(stderr)], [0, ""]);
-    },
+  const ignore = findProgram(shell) === null;
+  Deno.test(`the script for ${shell} is well formed`, { ignore }, async () => {
+    const file = temporaryFile("completions");
+    await Deno.writeTextFile(file, completionScript(shell, commands));
+    const { code, stderr } = await new Deno.Command(shell, { args: ["-n", file] }).output();
+    assertEquals([code, new TextDecoder().decode(stderr)], [0, ""]);
   });
 }
 
@@ -89,11 +86,8 @@ Deno.test(
     assertEquals(await bashOffers("topic", "create", "--acks", ""), ["quorum", "leader"]);
     assertEquals(await bashOffers("topic", "create", "--data-directory", ""), ["files"]);
     assertEquals(await bashOffers("topic", "create", "--partitions", ""), []);
-    assertEquals(await bashOffers("topic", "--json", "list", "--"), [
-      "--json",
-      "--help",
-      "--version",
-    ]);
+    const common = ["--json", "--help", "--version"];
+    assertEquals(await bashOffers("topic", "--json", "list", "--"), common);
     assertEquals(await bashOffers("completions", "z"), ["zsh"]);
     assertEquals(await bashOffers("topic", "create", "--", ""), []);
   },

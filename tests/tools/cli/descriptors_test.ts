@@ -34,6 +34,5 @@ Deno.test("files and connections together stay below the limit, at every limit",
 });
 
 Deno.test("a limit that is too low for a server is refused with the number that it needs", () => {
-  const refused = assertThrows(() => shareDescriptors(64, false), TrilogError);
-  assertEquals(refused.message.includes("at least 128"), true);
+  assertThrows(() => shareDescriptors(64, false), TrilogError, "at least 128");
 });

@@ -91,9 +91,7 @@ Deno.test("Tab completes as far as it is certain, then offers the rest", () => {
   assertEquals(after("deposit a\t", { complete }), "deposit al|");
   assertEquals(after("x\t", { complete }), "x|");
   const editor = new LineEditor({ complete });
-  assertEquals(type(editor, "deposit al\t"), [
-    { kind: "candidates", words: ["alfred", "alice"] },
-  ]);
+  assertEquals(type(editor, "deposit al\t"), [{ kind: "candidates", words: ["alfred", "alice"] }]);
   assertEquals(after(`dep 1${LEFT}${LEFT}\t`, { complete }), "deposit | 1");
 });
 

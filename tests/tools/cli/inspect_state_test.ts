@@ -4,13 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { bankApp } from "../../../lib/apps/bank/application.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
-import { BankMachine } from "../../../lib/apps/bank/machine.ts";
-import {
-  openedSession,
-  openSessionCommand,
-  sessionCommand,
-  SessionMachine,
-} from "../../../lib/consensus/node/sessions.ts";
+import { openSessionCommand, sessionCommand } from "../../../lib/consensus/node/sessions.ts";
 import { type Entry, EntryKind } from "../../../lib/consensus/raft/types.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { openDataDirectory } from "../../../lib/consensus/storage/identity.ts";
@@ -35,26 +29,12 @@ function deposits(...amounts: number[]): Entry[] {
 
 /** Opens a session, then carries out the commands, one entry a second. */
 function entriesOf(commands: readonly Uint8Array[]): Entry[] {
-  const session = openedSession(
-    new SessionMachine(new BankMachine()).apply(openSessionCommand(), {
-      index: 1,
-      term: 1,
-      timeMs: START_MS,
-    }),
-  );
-  const data = [
-    openSessionCommand(),
-    ...commands.map((command, at) => {
-      const sequence = at + 1;
-      return sessionCommand({
-        session,
-        sequence,
-        lowestUnacknowledged: sequence,
-        commands: [command],
-      });
-    }),
-  ];
-  return data.map((data, at) => ({
+  // A session has the number of the entry that opens it.
+  const sequenced = commands.map((command, at) => {
+    const numbers = { session: 1, sequence: at + 1, lowestUnacknowledged: at + 1 };
+    return sessionCommand({ ...numbers, commands: [command] });
+  });
+  return [openSessionCommand(), ...sequenced].map((data, at) => ({
     index: at + 1,
     term: 1,
     kind: EntryKind.command,
@@ -63,24 +43,21 @@ function entriesOf(commands: readonly Uint8Array[]): Entry[] {
   }));
 }
 
-/** A data directory of an ATM whose log got each list of entries in turn. */
-function write(root: string, commit: number, ...lists: Entry[][]): void {
-  writeGroup("atm", root, commit, ...lists);
-}
-
-function writeGroup(group: string, root: string, commit: number, ...lists: Entry[][]): void {
+/** A data directory whose log of `group` got each list of entries in turn. */
+function written(group: string, commit: number, ...lists: Entry[][]): string {
+  const root = temporaryDirectory();
   const disk = new DenoDisk(root);
   openDataDirectory(disk, { name: "a1", newReplicaId: () => "0123456789abcdef" }).close();
   const log = openLog(disk, { group });
   for (const list of lists) log.append({ term: 1, vote: null, commit }, list);
   log.syncNow();
   log.close();
+  return root;
 }
 
 Deno.test("the state as of an entry or a time; what was replaced or is not committed does not count", async () => {
-  const root = temporaryDirectory();
   const wrong = deposits(100, 999, 999).slice(2);
-  write(root, 4, deposits(100), wrong, deposits(100, 20, 3, 4_000).slice(2));
+  const root = written("atm", 4, deposits(100), wrong, deposits(100, 20, 3, 4_000).slice(2));
   const at = async (moment: string) => (await run("inspect", root, "--at", moment)).stdout;
   assertStringIncludes(await at("2"), "account alice: 1.00");
   assertStringIncludes(await at("3"), "account alice: 1.20");
@@ -92,21 +69,16 @@ Deno.test("the state as of an entry or a time; what was replaced or is not commi
 });
 
 Deno.test("two replicas are equal up to entries of different terms, or the first entry that differs is named", async () => {
-  const one = temporaryDirectory();
-  const two = temporaryDirectory();
-  write(one, 4, deposits(100, 20, 3));
+  const one = written("atm", 4, deposits(100, 20, 3));
   const other = deposits(100, 20, 777).map((entry) =>
     entry.index === 4 ? { ...entry, term: 2 } : entry
   );
   // Its commit index is older than what it has stored.
-  write(two, 1, other);
+  const two = written("atm", 1, other);
   const equal = await run("inspect", "--diff", one, two);
-  assertEquals([equal.status, equal.stdout], [
-    0,
-    "atm: equal up to entry 3 (3 entries and the state after them)\n",
-  ]);
-  const third = temporaryDirectory();
-  write(third, 4, deposits(100, 21, 3));
+  assertEquals(equal.status, 0);
+  assertEquals(equal.stdout, "atm: equal up to entry 3 (3 entries and the state after them)\n");
+  const third = written("atm", 4, deposits(100, 21, 3));
   const { status, stdout } = await run("inspect", "--diff", one, third);
   assertEquals(status, 1);
   assertStringIncludes(stdout, "atm: entry 3 differs");
@@ -116,16 +88,12 @@ Deno.test("two replicas are equal up to entries of different terms, or the first
 });
 
 Deno.test("attack: a client stores what acts on the terminal of an operator who looks at the state", async () => {
-  const one = temporaryDirectory();
-  const other = temporaryDirectory();
   const set = (value: string) => {
     const fields = { key: utf8("k\x1b[2J"), value: utf8(value), ttlMs: null };
-    return entriesOf([
-      kvApp.encodeCommand({ op: "set", requestId: "r", ...fields }),
-    ]);
+    return entriesOf([kvApp.encodeCommand({ op: "set", requestId: "r", ...fields })]);
   };
-  writeGroup("kv", one, 2, set("\x1b]0;title\x07\nkey b: 2"));
-  writeGroup("kv", other, 2, set("\u009b2J"));
+  const one = written("kv", 2, set("\x1b]0;title\x07\nkey b: 2"));
+  const other = written("kv", 2, set("\u009b2J"));
   const state = await run("inspect", one, "--at", "2");
   assertStringIncludes(state.stdout, "  key k\\u{1b}[2J: \\u{1b}]0;title\\u{7}\\u{a}key b: 2\n");
   const difference = await run("inspect", one, "--diff", other);

@@ -32,6 +32,14 @@ const commands: CommandTable = {
 
 const run = (...words: string[]) => runAmong(commands, ...words);
 
+/** Flips bits of a file at `at`, or so far before its end. Gives what it holds then. */
+function damage(file: string, at: number, bits = 1): Uint8Array {
+  const bytes = Deno.readFileSync(file);
+  bytes[at < 0 ? bytes.length + at : at] ^= bits;
+  Deno.writeFileSync(file, bytes);
+  return bytes;
+}
+
 /** A node's data directory with one group of 9 entries and a snapshot at entry 5. */
 function dataDirectory(): string {
   const root = temporaryDirectory();
@@ -80,27 +88,17 @@ Deno.test("inspect lists records, with --group of one group", async () => {
 });
 
 Deno.test("records are described in the words of their machines", () => {
-  const sequenced = sessionCommand({
-    session: 3,
-    sequence: 7,
-    lowestUnacknowledged: 7,
-    commands: [
-      kvApp.encodeCommand({
-        op: "set",
-        requestId: "r",
-        key: utf8("k"),
-        value: utf8("v"),
-        ttlMs: null,
-      }),
-      kvApp.encodeCommand({ op: "delete", requestId: "s", key: utf8("k") }),
-    ],
-  });
-  const metadata = sessionCommand({
-    session: 1,
-    sequence: 1,
-    lowestUnacknowledged: 1,
-    commands: [pack(["", "topics.delete", ["t"]])],
-  });
+  const inSession = (session: number, sequence: number, ...commands: Uint8Array[]) =>
+    sessionCommand({ session, sequence, lowestUnacknowledged: sequence, commands });
+  const [key, value] = [utf8("k"), utf8("v")];
+  const set = kvApp.encodeCommand({ op: "set", requestId: "r", key, value, ttlMs: null });
+  const sequenced = inSession(
+    3,
+    7,
+    set,
+    kvApp.encodeCommand({ op: "delete", requestId: "s", key }),
+  );
+  const metadata = inSession(1, 1, pack(["", "topics.delete", ["t"]]));
   const cases: [string, Uint8Array, string][] = [
     ["kv", sequenced, 'set "k" to 1 byte; delete "k" (session 3, request 7)'],
     ["kv", openSessionCommand(), "open a session"],
@@ -152,10 +150,7 @@ Deno.test("verify is silent about a sound directory and exits with 0", async () 
 Deno.test("verify names file and offset of every fault and exits with 1", async () => {
   const root = dataDirectory();
   const file = segmentFile(root);
-  const bytes = await Deno.readFile(file);
-  bytes[bytes.length - 200] ^= 0xff;
-  await Deno.writeFile(file, bytes);
-  const before = await Deno.readFile(file);
+  const bytes = damage(file, -200, 0xff);
   const { status, stdout, stderr } = await run("verify", root);
   assertEquals([status, stderr], [1, `${root}: 1 fault\n`]);
   const faults = (await run("verify", root, "--json")).stdout.trimEnd().split("\n");
@@ -165,7 +160,7 @@ Deno.test("verify names file and offset of every fault and exits with 1", async 
   assertStringIncludes(stdout, `${fault.file} at offset ${fault.offset}`);
   assertStringIncludes((await run("inspect", root)).stdout, "FAULT");
   // Looking changes nothing.
-  assertEquals(await Deno.readFile(file), before);
+  assertEquals(await Deno.readFile(file), bytes);
 });
 
 Deno.test("verify finds a broker's damaged or foreign notes on a replica", async () => {
@@ -175,10 +170,7 @@ Deno.test("verify finds a broker's damaged or foreign notes on a replica", async
   const foreign = await run("verify", root);
   assertEquals(foreign.status, 1);
   assertStringIncludes(foreign.stdout, "it is of group p/1/0@0, the log beside it is of p/1/0");
-  const file = join(root, directory, "hosting");
-  const bytes = await Deno.readFile(file);
-  bytes[bytes.length - 3] ^= 1;
-  await Deno.writeFile(file, bytes);
+  damage(join(root, directory, "hosting"), -3);
   const damaged = await run("verify", root);
   assertEquals([damaged.status, damaged.stderr], [1, `${root}: 1 fault\n`]);
   assertStringIncludes(damaged.stdout, `${directory}/hosting`);
@@ -187,10 +179,7 @@ Deno.test("verify finds a broker's damaged or foreign notes on a replica", async
 
 Deno.test("verify names damage that costs nothing as harmless, and exits with 0", async () => {
   const root = dataDirectory();
-  const file = join(root, directory, "synced");
-  const bytes = await Deno.readFile(file);
-  bytes[30] ^= 1;
-  await Deno.writeFile(file, bytes);
+  damage(join(root, directory, "synced"), 30);
   const { status, stdout, stderr } = await run("verify", root);
   assertEquals([status, stderr], [0, `${root}: sound\n`]);
   assertStringIncludes(stdout, `harmless: Cannot trust ${directory}/synced`);

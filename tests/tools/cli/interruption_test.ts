@@ -25,11 +25,8 @@ function outcome(
 const ALL = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 Deno.test("Ctrl-C ends a plain client at once with 130, other signals are left alone", () => {
-  assertEquals(outcome("immediate", ["SIGINT"]), {
-    listens: ["SIGINT"],
-    status: null,
-    exits: [130],
-  });
+  const listens = ["SIGINT"];
+  assertEquals(outcome("immediate", ["SIGINT"]), { listens, status: null, exits: [130] });
 });
 
 Deno.test("SIGTERM ends a plain client that is the first process of a container", () => {

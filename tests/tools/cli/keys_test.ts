@@ -6,6 +6,10 @@ function press(name: KeyName): Key {
   return { kind: "press", name };
 }
 
+function presses(...names: KeyName[]): Key[] {
+  return names.map(press);
+}
+
 function text(typed: string): Key {
   return { kind: "text", text: typed };
 }
@@ -22,47 +26,25 @@ function joined(keys: readonly Key[]): Key[] {
   return result;
 }
 
-function decodeWhole(input: string): Key[] {
-  return joined(new KeyDecoder().decode(utf8(input)));
-}
-
 const SAMPLES: [string, Key[]][] = [
   ["abc", [text("abc")]],
   ["ä日👍🏽", [text("ä日👍🏽")]],
-  ["\x1b[A\x1b[B\x1b[C\x1b[D", [press("up"), press("down"), press("right"), press("left")]],
-  ["\x1bOA\x1bOH\x1bOF", [press("up"), press("home"), press("end")]],
-  ["\x1b[H\x1b[1~\x1b[F\x1b[4~\x1b[3~", [
-    press("home"),
-    press("home"),
-    press("end"),
-    press("end"),
-    press("delete"),
-  ]],
-  ["\x1b[1;5C\x1bb", [press("word_right"), press("word_left")]],
-  ["\x01\x05\x15\x0b\x17\x03\x04\x0c", [
-    press("home"),
-    press("end"),
-    press("delete_to_start"),
-    press("delete_to_end"),
-    press("delete_word_left"),
-    press("interrupt"),
-    press("end_of_input"),
-    press("clear_screen"),
-  ]],
+  ["\x1b[A\x1b[B\x1b[C\x1b[D", presses("up", "down", "right", "left")],
+  ["\x1bOA\x1bOH\x1bOF", presses("up", "home", "end")],
+  ["\x1b[H\x1b[1~\x1b[F\x1b[4~\x1b[3~", presses("home", "home", "end", "end", "delete")],
+  ["\x1b[1;5C\x1bb", presses("word_right", "word_left")],
+  ["\x01\x05\x15\x0b", presses("home", "end", "delete_to_start", "delete_to_end")],
+  ["\x17\x03\x04\x0c", presses("delete_word_left", "interrupt", "end_of_input", "clear_screen")],
   ["a\tb\x7f\r", [text("a"), press("tab"), text("b"), press("backspace"), press("enter")]],
   ["a\nb\r\nc", [text("a"), press("enter"), text("b"), press("enter"), text("c")]],
-  ["\x1b[200~x\ty\r\nz\x1b[31m\x03\x1b[201~!", [
-    text("x y"),
-    press("enter"),
-    text("z[31m!"),
-  ]],
+  ["\x1b[200~x\ty\r\nz\x1b[31m\x03\x1b[201~!", [text("x y"), press("enter"), text("z[31m!")]],
   // Unknown sequences and control characters do nothing.
   ["a\x1b[15~\x1b[200;300Hb\x00\x1c", [text("ab")]],
 ];
 
 Deno.test("bytes become keys", () => {
   for (const [input, keys] of SAMPLES) {
-    assertEquals(decodeWhole(input), keys, JSON.stringify(input));
+    assertEquals(joined(new KeyDecoder().decode(utf8(input))), keys, JSON.stringify(input));
   }
 });
 

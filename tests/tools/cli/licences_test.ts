@@ -1,26 +1,19 @@
 import { assertEquals } from "@std/assert";
 import { fromFileUrl } from "@std/path";
 
-interface Package {
-  readonly name: string;
-  readonly version: string;
-  readonly dependencies: readonly string[];
-}
-
 Deno.test("the notices name every package that the program contains, in its version", async () => {
   const root = fromFileUrl(new URL("../../../", import.meta.url));
-  const command = new Deno.Command(Deno.execPath(), {
+  const info = new Deno.Command(Deno.execPath(), {
     args: ["info", "--json", "main.ts"],
     cwd: root,
   });
-  const { modules, npmPackages } = JSON.parse(
-    new TextDecoder().decode((await command.output()).stdout),
-  );
+  const { stdout } = await info.output();
+  const { modules, npmPackages } = JSON.parse(new TextDecoder().decode(stdout));
   const contained = new Set<string>();
   const add = (id: string) => {
     if (contained.has(id)) return;
     contained.add(id);
-    (npmPackages[id] as Package).dependencies.forEach(add);
+    npmPackages[id].dependencies.forEach(add);
   };
   for (const { npmPackage } of modules as readonly { npmPackage?: string }[]) {
     // Types of the tests' library: nothing of it is in the program.

@@ -17,11 +17,7 @@ Deno.test("lines come one by one, in raw mode only while they are typed", async 
 Deno.test("a paste of several lines gives them all", async () => {
   const terminal = new FakeTerminal({ input: ["\x1b[200~one\ntwo\nthr\x1b[201~ee\r"] });
   const reader = new LineReader(terminal);
-  assertEquals([await reader.next(""), await reader.next(""), await reader.next("")], [
-    "one",
-    "two",
-    "three",
-  ]);
+  for (const line of ["one", "two", "three"]) assertEquals(await reader.next(""), line);
 });
 
 Deno.test("Ctrl-D ends, Ctrl-C gives up a line and then cancels", async () => {
@@ -42,11 +38,10 @@ Deno.test("candidates show above the line, which is drawn again", async () => {
 });
 
 Deno.test("text printed while a line is being typed appears above it", async () => {
-  let reader: LineReader | null = null;
   const terminal = new FakeTerminal({ input: ["ab", "\t", "\r"] });
-  reader = new LineReader(terminal, {
+  const reader: LineReader = new LineReader(terminal, {
     complete: () => {
-      reader?.printAbove("leader lost\nleader found");
+      reader.printAbove("leader lost\nleader found");
       return [];
     },
   });

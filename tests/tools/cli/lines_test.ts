@@ -13,6 +13,11 @@ function streamOf(...chunks: (string | Uint8Array)[]): ReadableStream<Uint8Array
   return ReadableStream.from(chunks.map((part) => typeof part === "string" ? utf8(part) : part));
 }
 
+function inChunks(input: Uint8Array, size: number): ReadableStream<Uint8Array> {
+  const length = Math.ceil(input.length / size);
+  return streamOf(...Array.from({ length }, (_, at) => input.slice(at * size, (at + 1) * size)));
+}
+
 async function* oneByOne(input: ReadableStream<Uint8Array>, maxBytes?: number) {
   for await (const batch of readLineBatches(input, maxBytes)) {
     assertEquals(batch.length > 0, true, "an empty batch");
@@ -24,18 +29,11 @@ const read = (input: ReadableStream<Uint8Array>, maxBytes?: number) =>
   Array.fromAsync(oneByOne(input, maxBytes));
 
 Deno.test("lines keep CRLF, emptiness and what is not UTF-8, wherever chunks are cut", async () => {
-  const input = concatBytes([utf8("a\r\n\n\r\n"), new Uint8Array([0xff, 0, 10]), utf8("z")]);
-  const expected = [
-    utf8("a\r\n"),
-    utf8("\n"),
-    utf8("\r\n"),
-    new Uint8Array([0xff, 0, 10]),
-    utf8("z"),
-  ];
+  const binary = new Uint8Array([0xff, 0, 10]);
+  const expected = [utf8("a\r\n"), utf8("\n"), utf8("\r\n"), binary, utf8("z")];
+  const input = concatBytes(expected);
   for (let size = 1; size <= input.length; size += 1) {
-    const chunks: Uint8Array[] = [];
-    for (let at = 0; at < input.length; at += size) chunks.push(input.slice(at, at + size));
-    assertEquals(await read(streamOf(...chunks)), expected, `chunks of ${size}`);
+    assertEquals(await read(inChunks(input, size)), expected, `chunks of ${size}`);
   }
 });
 
@@ -113,9 +111,7 @@ Deno.test("a text line that cannot be read is an error in its place, and the nex
   for (const tail of ["\nlast", "\n", ""]) {
     const input = concatBytes([utf8("one\n"), bad, utf8(`three\n${"x".repeat(30)}${tail}`)]);
     for (const size of [1, 3, 7, input.length]) {
-      const chunks: Uint8Array[] = [];
-      for (let at = 0; at < input.length; at += size) chunks.push(input.slice(at, at + size));
-      const lines = await Array.fromAsync(readTextLines(streamOf(...chunks), { maxBytes: 6 }));
+      const lines = await Array.fromAsync(readTextLines(inChunks(input, size), { maxBytes: 6 }));
       const shown = lines.map((line) => typeof line === "string" ? line : line.message);
       assertEquals(shown, [
         "one",

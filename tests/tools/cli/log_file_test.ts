@@ -3,7 +3,7 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { LogFile } from "../../../lib/tools/cli/deno_log_file.ts";
-import { temporaryFile } from "../../surroundings.ts";
+import { replaced, temporaryFile } from "../../surroundings.ts";
 
 Deno.test("a full log file is kept under another name, the oldest is deleted, no line is cut", () => {
   const path = temporaryFile("b1.log");
@@ -25,12 +25,11 @@ Deno.test("a full log file is kept under another name, the oldest is deleted, no
 
 Deno.test("a log goes on where an earlier process left it", () => {
   const path = temporaryFile("b1.log");
-  const first = new LogFile(path);
-  first.append(utf8("one\n"));
-  first.close();
-  const second = new LogFile(path);
-  second.append(utf8("two\n"));
-  second.close();
+  for (const line of ["one\n", "two\n"]) {
+    const log = new LogFile(path);
+    log.append(utf8(line));
+    log.close();
+  }
   assertEquals(Deno.readTextFileSync(path), "one\ntwo\n");
 });
 
@@ -38,14 +37,12 @@ Deno.test("a log goes on after a moment without room for a new file", () => {
   const path = temporaryFile("b1.log");
   const log = new LogFile(path, { maxBytes: 8, kept: 2 });
   log.append(utf8("line 1\n"));
-  const { openSync } = Deno;
-  Deno.openSync = () => {
+  const openSync = () => {
     throw new Error("No space left on device (os error 28)");
   };
-  try {
+  {
+    using _ = replaced(Deno, { openSync });
     assertThrows(() => log.append(utf8("line 2\n")), Error, "No space");
-  } finally {
-    Deno.openSync = openSync;
   }
   for (const line of ["line 3\n", "line 4\n"]) log.append(utf8(line));
   log.close();

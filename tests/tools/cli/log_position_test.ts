@@ -1,6 +1,6 @@
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { parsePosition } from "../../../lib/tools/operations/log_position.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { throwsWith } from "../../refusals.ts";
 
 Deno.test("a place in a log is a word, an offset as it is printed, or a time", () => {
   assertEquals(parsePosition("latest"), { kind: "latest" });
@@ -9,6 +9,5 @@ Deno.test("a place in a log is a word, an offset as it is printed, or a time", (
   const timeMs = Date.UTC(2026, 10, 21, 8);
   assertEquals(parsePosition("2026-11-21T08:00Z"), { kind: "time", timeMs });
   assertEquals(parsePosition("lates"), null);
-  const error = assertThrows(() => parsePosition("2026-02-31"), TrilogError, "calendar");
-  assertEquals(error.code, "usage");
+  throwsWith("usage", () => parsePosition("2026-02-31"), "calendar");
 });

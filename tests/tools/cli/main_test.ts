@@ -48,8 +48,7 @@ Deno.test("help lists every command of the table, each with a summary and two ex
   assertEquals(rows.some(([, name]) => name === "completions"), true);
   for (const [, name, path] of rows) {
     assertEquals(new RegExp(`^  ${name} +\\S`, "m").test(stdout), true, `${name} is not listed`);
-    const module = await import(join(ROOT, path));
-    const { command } = module;
+    const { command } = await import(join(ROOT, path));
     assertEquals([command.name, command.examples.length >= 2], [name, true]);
   }
 });

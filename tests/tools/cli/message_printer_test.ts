@@ -1,11 +1,11 @@
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { MessagePrinter } from "../../../lib/tools/messages/message_printer.ts";
 import { parseTemplate, type Render } from "../../../lib/tools/messages/message_template.ts";
 import { displayText, utf8 } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import type { BatchRecord } from "../../../lib/queue/batch/batch_reader.ts";
 import { Progress } from "../../../lib/tools/cli/progress.ts";
 import { OPEN_LINE } from "../../../lib/queue/client/lines.ts";
+import { throwsWith } from "../../refusals.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 
@@ -29,10 +29,8 @@ function printerOn(terminal: FakeTerminal, form: "value" | "metadata" | "json" |
   const clock = new VirtualClock();
   const progress = new Progress({ terminal, clock, verb: "consumed", silent: form === "json" });
   const printer = new MessagePrinter({ terminal, topic: "t", form, max: Infinity, progress });
-  const pass = (durationMs: number) =>
-    clock.settle(new Promise<void>((resolve) => clock.after(durationMs, resolve)));
   const finish = () => progress.during(() => printer.finish());
-  return { printer, pass, finish };
+  return { printer, clock, finish };
 }
 
 /** What a terminal shows of the text: each erased line is gone. */
@@ -44,12 +42,12 @@ function shown(text: string): string[] {
 
 Deno.test("on a terminal messages and the progress line take turns on their own lines", async () => {
   const terminal = new FakeTerminal({ isTerminal: true });
-  const { printer, pass, finish } = printerOn(terminal, "value");
+  const { printer, clock, finish } = printerOn(terminal, "value");
   await printer.print(0, [recordOf("first")]);
-  await pass(250);
+  await clock.run(250);
   assertEquals(shown(terminal.screen)[1].startsWith("1 message consumed"), true);
   await printer.print(0, [recordOf("second")]);
-  await pass(250);
+  await clock.run(250);
   await finish();
   const lines = shown(terminal.screen);
   assertEquals(lines.slice(0, 2), ["first", "second"]);
@@ -58,9 +56,9 @@ Deno.test("on a terminal messages and the progress line take turns on their own 
 
 Deno.test("the progress line is not drawn behind a message that left its line open", async () => {
   const terminal = new FakeTerminal({ isTerminal: true });
-  const { printer, pass, finish } = printerOn(terminal, "value");
+  const { printer, clock, finish } = printerOn(terminal, "value");
   await printer.print(0, [recordOf("open", { headers: [OPEN_LINE] })]);
-  await pass(1_000);
+  await clock.run(1_000);
   assertEquals(terminal.screen, "open");
   await finish();
   assertEquals(shown(terminal.screen)[0], "open");
@@ -147,13 +145,8 @@ Deno.test("a template has kcat's fields and escapes", () => {
 });
 
 Deno.test("a template that cannot be read is refused by name", () => {
-  for (
-    const [template, state] of [["%q", "%q"], ["a%", "percent"], ["a\\", "backslash"], [
-      "\\q",
-      "\\q",
-    ]]
-  ) {
-    const error = assertThrows(() => parseTemplate(template), TrilogError, state);
-    assertEquals(error.code, "usage");
+  const states = { "%q": "%q", "a%": "percent", "a\\": "backslash", "\\q": "\\q" };
+  for (const [template, state] of Object.entries(states)) {
+    throwsWith("usage", () => parseTemplate(template), state);
   }
 });

@@ -1,4 +1,4 @@
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import {
   type Due,
   dueReader,
@@ -7,8 +7,8 @@ import {
   separatorOf,
 } from "../../../lib/tools/messages/message_readers.ts";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { OPEN_LINE } from "../../../lib/queue/client/lines.ts";
+import { throwsWith } from "../../refusals.ts";
 
 const common = { headers: [{ key: "source", value: "web" }] };
 
@@ -81,17 +81,15 @@ Deno.test("what is no message is refused, and the error says why", () => {
     ['{"value":"a","headers":[null]}', "headers"],
   ];
   for (const [line, because] of cases) {
-    const error = assertThrows(() => jsonReader(common)(utf8(line)), TrilogError, because);
-    assertEquals(error.code, "invalid_argument");
+    throwsWith("invalid_argument", () => jsonReader(common)(utf8(line)), because);
   }
 });
 
 Deno.test("a message says when it is due, and when it expires", () => {
   const headersOf = (due: Partial<Due>) => {
     const all = { delayMs: undefined, atMs: undefined, ttlMs: undefined, ...due };
-    const { headers = [] } = dueReader(lineReader(undefined, { headers: [] }), all, () => 1_000)(
-      utf8("job\n"),
-    )!;
+    const read = dueReader(lineReader(undefined, { headers: [] }), all, () => 1_000);
+    const { headers = [] } = read(utf8("job\n"))!;
     return headers.map(({ key, value }) => `${key} ${textOf(value as Uint8Array)}`);
   };
   assertEquals(headersOf({}), []);

@@ -24,40 +24,31 @@ class SlowSink {
   }
 }
 
-/** KeyedMutex that are run by hand. */
-function manualTurns() {
-  const runs: (() => void)[] = [];
-  return {
-    nextTurn: (run: () => void) => {
-      runs.push(run);
-    },
-    run: () => runs.splice(0).forEach((run) => run()),
-  };
+/** An output into a sink; its turns are run by hand. */
+function outputTo(sink: SlowSink) {
+  const turns: (() => void)[] = [];
+  return { sink, turns, output: new BufferedOutput(sink.write, (run) => turns.push(run)) };
 }
 
 Deno.test("small writes of one turn leave together, without a flush", async () => {
-  const sink = new SlowSink();
-  const turns = manualTurns();
-  const output = new BufferedOutput(sink.write, turns.nextTurn);
+  const { sink, turns, output } = outputTo(new SlowSink());
   output.print("a");
   output.print("b");
   assertEquals(sink.writes, []);
-  turns.run();
+  for (const run of turns.splice(0)) run();
   await output.flush();
   assertEquals(sink.writes, ["a\nb\n"]);
 });
 
 Deno.test("a sink that takes little at a time gets everything in order", async () => {
-  const sink = new SlowSink(3);
-  const output = new BufferedOutput(sink.write, manualTurns().nextTurn);
+  const { sink, output } = outputTo(new SlowSink(3));
   output.write(utf8("0123456789"));
   await output.flush();
   assertEquals(sink.writes, ["012", "345", "678", "9"]);
 });
 
 Deno.test("a writer waits while the reader does not take what is buffered", async () => {
-  const sink = new SlowSink(Infinity, false);
-  const output = new BufferedOutput(sink.write, manualTurns().nextTurn);
+  const { sink, output } = outputTo(new SlowSink(Infinity, false));
   const part = new Uint8Array(64 * 1024).fill(97);
   const waits: (Promise<void> | void)[] = [];
   while (waits.at(-1) === undefined && waits.length < 100) waits.push(output.write(part));
@@ -75,8 +66,7 @@ Deno.test("a writer waits while the reader does not take what is buffered", asyn
 });
 
 Deno.test("large writes arrive whole and in order", async () => {
-  const sink = new SlowSink(10_000);
-  const output = new BufferedOutput(sink.write, manualTurns().nextTurn);
+  const { sink, output } = outputTo(new SlowSink(10_000));
   let expected = "";
   for (let round = 0; round < 20; round += 1) {
     const text = String.fromCharCode(97 + round).repeat(round * 7_919);
@@ -88,9 +78,7 @@ Deno.test("large writes arrive whole and in order", async () => {
 });
 
 Deno.test("a failed sink fails the flush and all writes after it", async () => {
-  const sink = new SlowSink();
-  const turns = manualTurns();
-  const output = new BufferedOutput(sink.write, turns.nextTurn);
+  const { sink, output } = outputTo(new SlowSink());
   sink.failure = new Error("gone");
   output.print("a");
   await assertRejects(() => output.flush(), Error, "gone");
@@ -98,8 +86,7 @@ Deno.test("a failed sink fails the flush and all writes after it", async () => {
 });
 
 Deno.test("writes that have to wait are not mixed with others of the same time", async () => {
-  const sink = new SlowSink(1_000, false);
-  const output = new BufferedOutput(sink.write, manualTurns().nextTurn);
+  const { sink, output } = outputTo(new SlowSink(1_000, false));
   const lines = ["a", "b", "c", "d"].map((letter) => `${letter.repeat(300_000)}\n`);
   const written = lines.map((line) => Promise.resolve(output.write(utf8(line))));
   written.push(Promise.resolve(output.print("last")));

@@ -1,4 +1,4 @@
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals, assertMatch, assertStringIncludes, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { type Command, defineCommand } from "../../../lib/tools/cli/command.ts";
 import { commandHelp } from "../../../lib/tools/cli/help.ts";
@@ -36,13 +36,15 @@ const everyFlag = defineCommand({
   words: "a command",
 });
 
+/** What a command must have, and no test here looks at. */
+const bare = { summary: "", examples: ["", ""] } as const;
+
 function parse(words: readonly string[], environment: Record<string, string> = {}) {
   return parseCommand(everyFlag, words, (name) => environment[name]);
 }
 
 function refusal(words: readonly string[], environment: Record<string, string> = {}): string {
-  const error = throwsWith("usage", () => parse(words, environment));
-  return error.message;
+  return throwsWith("usage", () => parse(words, environment)).message;
 }
 
 Deno.test("every type of flag reads as what it means", () => {
@@ -149,13 +151,10 @@ Deno.test("a wrong value is refused with what is expected", () => {
     [["--text", "--loud"], `Cannot use --text: it needs a value`],
     [["--text", "a", "--text", "b"], `Cannot use --text: it is given twice`],
   ];
-  for (const [words, part] of cases) {
-    const message = refusal(["t", ...words]);
-    assertEquals(message.includes(part), true, `${message} lacks ${part}`);
-  }
-  assertEquals(
-    refusal(["t"], { TEST_BOOTSTRAP: "nonsense" }).startsWith(`Cannot use TEST_BOOTSTRAP "nonsens`),
-    true,
+  for (const [words, part] of cases) assertStringIncludes(refusal(["t", ...words]), part);
+  assertMatch(
+    refusal(["t"], { TEST_BOOTSTRAP: "nonsense" }),
+    /^Cannot use TEST_BOOTSTRAP "nonsens/,
   );
 });
 
@@ -167,8 +166,7 @@ Deno.test("missing and superfluous arguments are refused by name", () => {
   );
   const strict = defineCommand({
     name: "strict",
-    summary: "",
-    examples: ["", ""],
+    ...bare,
     flags: { id: { type: "name", required: true, help: "own name" } },
     positionals: { shell: { choices: ["bash", "zsh"], help: "which" } },
   });
@@ -186,24 +184,18 @@ Deno.test("missing and superfluous arguments are refused by name", () => {
 });
 
 Deno.test("a rest argument takes all remaining words, and none", () => {
-  const many = defineCommand({
-    name: "many",
-    summary: "",
-    examples: ["", ""],
-    positionals: { first: { help: "" }, others: { help: "", rest: true } },
-  });
+  const positionals = { first: { help: "" }, others: { help: "", rest: true } } as const;
+  const many = defineCommand({ name: "many", ...bare, positionals });
   const read = (words: string[]) => parseCommand(many, words, () => undefined).args;
   assertEquals(read(["a"]), { first: "a", others: [] });
   assertEquals(read(["a", "b", "c"]), { first: "a", others: ["b", "c"] });
 });
 
 Deno.test("subcommands are found by name, with a suggestion where there is none", () => {
-  const leaf = (name: string): Command =>
-    defineCommand({ name, summary: "", examples: ["", ""], run: () => 0 });
+  const leaf = (name: string): Command => defineCommand({ name, ...bare, run: () => 0 });
   const topic = defineCommand({
     name: "topic",
-    summary: "",
-    examples: ["", ""],
+    ...bare,
     subcommands: [leaf("create"), leaf("list")],
   });
   const { path, words } = resolveCommand(topic, ["create", "logs", "--json"]);

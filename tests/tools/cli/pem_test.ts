@@ -5,7 +5,7 @@ import { type PemKind, pemText } from "../../../lib/tools/credentials/pem.ts";
 import { clientSockets, ServerTls } from "../../../lib/tools/credentials/tls_files.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { temporaryDirectory, variable } from "../../surroundings.ts";
+import { temporaryFile, variable } from "../../surroundings.ts";
 import { throwsWith } from "../../refusals.ts";
 
 const block = (label: string, body = "QQ==") =>
@@ -60,9 +60,7 @@ Deno.test("a file of another form is named with the command that converts it", (
 });
 
 Deno.test("--tls-ca system trusts what the system's own store has", async () => {
-  const directory = temporaryDirectory();
-
-  const made = join(directory, "tls");
+  const made = temporaryFile("tls");
   const { cert, key } = await issue(made, await openAuthority(made), "127.0.0.1", 2);
   // What an administrator adds to the store, as far as this process sees it.
   using _ = variable("SSL_CERT_FILE", join(made, "ca.pem"));
@@ -76,8 +74,7 @@ Deno.test("--tls-ca system trusts what the system's own store has", async () => 
 });
 
 Deno.test("files of the flags are read at the start, by clients as by servers", async () => {
-  const directory = temporaryDirectory();
-  const made = join(directory, "tls");
+  const made = temporaryFile("tls");
   const { cert, key } = await issue(made, await openAuthority(made), "127.0.0.1", 2);
   assertThrows(() => clientSockets({ tlsCa: key }), TrilogError, "it has a key");
   ServerTls.from({ tlsCert: cert, tlsKey: key, tlsCa: join(made, "ca.pem") });

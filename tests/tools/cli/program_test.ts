@@ -34,27 +34,16 @@ const greet = defineCommand({
   },
 });
 
-function failing(code: ErrorCode) {
-  return defineCommand({
-    name: "fail",
-    summary: "fails",
-    examples,
-    run: () => {
-      throw new TrilogError(code, "Cannot do it: no", { leader: "h:1" });
-    },
-  });
-}
-
-interface Outcome {
-  readonly status: number;
-  readonly stdout: string;
-  readonly stderr: string;
+/** A program whose only command, `try`, is this. */
+function only(run: (context: Context) => number | Promise<number>, more = {}): CommandTable {
+  const command = defineCommand({ name: "try", summary: "", examples, run, ...more });
+  return { try: () => Promise.resolve({ command }) };
 }
 
 async function run(
   words: readonly string[],
   options: { commands?: CommandTable; terminal?: FakeTerminal; signal?: AbortSignal } = {},
-): Promise<Outcome> {
+) {
   const terminal = options.terminal ?? new FakeTerminal({ environment: { TEST_NOTE: "n" } });
   const status = await runProgram(words, {
     version: "1.2.3",
@@ -118,15 +107,15 @@ Deno.test("the version shows wherever it is asked for", async () => {
 });
 
 Deno.test("an error goes to stderr, as text or as JSON, and decides the status", async () => {
-  const commands: CommandTable = {
-    fail: () => Promise.resolve({ command: failing("unavailable") }),
-  };
-  assertEquals(await run(["fail"], { commands }), {
+  const commands = only(() => {
+    throw new TrilogError("unavailable", "Cannot do it: no", { leader: "h:1" });
+  });
+  assertEquals(await run(["try"], { commands }), {
     status: 3,
     stdout: "",
     stderr: "trilog: Cannot do it: no (unavailable)\n",
   });
-  const { status, stderr } = await run(["fail", "--json"], { commands });
+  const { status, stderr } = await run(["try", "--json"], { commands });
   assertEquals(status, 3);
   assertEquals(JSON.parse(stderr), {
     ok: false,
@@ -157,17 +146,10 @@ Deno.test("every kind of failure has its exit status", () => {
 });
 
 Deno.test("what is no error of ours shows its stack, for it is a bug", async () => {
-  const command = defineCommand({
-    name: "break",
-    summary: "",
-    examples,
-    run: () => {
-      throw new RangeError("oh");
-    },
+  const commands = only(() => {
+    throw new RangeError("oh");
   });
-  const { status, stderr } = await run(["break"], {
-    commands: { break: () => Promise.resolve({ command }) },
-  });
+  const { status, stderr } = await run(["try"], { commands });
   assertEquals(status, 1);
   assertStringIncludes(stderr, "RangeError: oh");
   assertStringIncludes(stderr, "program_test.ts");
@@ -175,15 +157,8 @@ Deno.test("what is no error of ours shows its stack, for it is a bug", async () 
 });
 
 Deno.test("a file that cannot be used is named with its state, without a stack", async () => {
-  const command = defineCommand({
-    name: "read",
-    summary: "",
-    examples,
-    run: () => Deno.readFile(import.meta.dirname!).then(() => 0),
-  });
-  const { status, stderr } = await run(["read"], {
-    commands: { read: () => Promise.resolve({ command }) },
-  });
+  const commands = only(() => Deno.readFile(import.meta.dirname!).then(() => 0));
+  const { status, stderr } = await run(["try"], { commands });
   const message = `Cannot read ${import.meta.dirname}: is a directory`;
   assertEquals([status, stderr], [1, `trilog: ${message} (invalid_argument)\n`]);
 });
@@ -198,18 +173,11 @@ Deno.test("a graceful command that was interrupted ends with 130, a server with 
   const statuses: Record<string, number> = {};
   for (const interruption of ["graceful", "server"] satisfies Interruption[]) {
     const controller = new AbortController();
-    const command = defineCommand({
-      name: "wait",
-      summary: "",
-      examples,
-      interruption,
-      run({ signal }: Context) {
-        controller.abort();
-        return signal.aborted ? 0 : 1;
-      },
-    });
-    const commands = { wait: () => Promise.resolve({ command }) };
-    const { status } = await run(["wait"], { commands, signal: controller.signal });
+    const commands = only(({ signal }) => {
+      controller.abort();
+      return signal.aborted ? 0 : 1;
+    }, { interruption });
+    const { status } = await run(["try"], { commands, signal: controller.signal });
     statuses[interruption] = status;
   }
   assertEquals(statuses, { graceful: 130, server: 0 });

@@ -2,13 +2,11 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { withClient } from "../../../lib/tools/operations/queue_client.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { statusOf } from "../../../lib/tools/cli/program.ts";
+import { freeAddress } from "../../e2e/ports.ts";
 
 Deno.test("Ctrl-C ends a command that waits for a cluster that is not there", async () => {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr as Deno.NetAddr;
-  listener.close();
   const flags = {
-    bootstrap: [`127.0.0.1:${port}`],
+    bootstrap: [freeAddress()],
     tokenFile: undefined,
     tlsCa: undefined,
     user: undefined,

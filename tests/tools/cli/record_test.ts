@@ -1,7 +1,6 @@
 /** What `--record` writes, and that benches leave nothing behind. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { join } from "@std/path";
 import { measured } from "../../../lib/tools/bench/figures.ts";
 import { RecordFile } from "../../../lib/tools/applications/deno_record_file.ts";
 import {
@@ -12,16 +11,15 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { checkHistory } from "../../../lib/tools/check/linearizability.ts";
 import { readHistory } from "../../../lib/tools/check/history.ts";
 import type { ModelName } from "../../../lib/tools/check/models/models.ts";
-import { base64Language, type KvBackend, language } from "../../../lib/apps/kv/client.ts";
+import { base64Language, language } from "../../../lib/apps/kv/client.ts";
 import { Bank, bankLine } from "../../apps/bank/bank.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { Store } from "../../apps/kv/store.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
-import { temporaryDirectory } from "../../surroundings.ts";
+import { temporaryFile } from "../../surroundings.ts";
 
 async function inFile(model: ModelName, test: (path: string) => Promise<void>) {
-  const directory = temporaryDirectory();
-  const path = join(directory, "history.jsonl");
+  const path = temporaryFile("history.jsonl");
   await test(path);
   const { operations } = readHistory(Deno.readTextFileSync(path));
   assertEquals(checkHistory(operations, model).verdict, "linearizable");
@@ -52,29 +50,30 @@ const clock = new VirtualClock();
 let made = 0;
 const unique = () => `u${made += 1}`;
 
-function kvClient(served: Direct, file: RecordFile): RecordedKvClient {
-  const backend = served as unknown as KvBackend;
-  return new RecordedKvClient({ backend, clock, unique }, file);
-}
-
-async function ask(client: RecordedKvClient, line: string, base64 = false) {
-  const parsed = (base64 ? base64Language : language).line(line);
-  if (!parsed?.ok || parsed.request.op === "watch") throw new Error(line);
-  return await clock.settle(client.run(parsed.request));
-}
-
-Deno.test("a recorded store client writes what it did in the words of the checker", async () => {
-  const recorded = await inFile("kv", async (path) => {
+/** What a client of a store records of `test`; it types lines, in base64 if that is asked for. */
+function ofStore(test: (ask: Ask, backend: Direct, path: string) => Promise<void>) {
+  return inFile("kv", async (path) => {
     const backend = new Direct(new Store());
     const file = new RecordFile(path, "kv");
-    const client = kvClient(backend, file);
-    for (const line of ["set k v", "get k", "get none", "cas k w x", "cas k --absent x"]) {
-      await ask(client, line);
-    }
-    for (const line of ["delete k", "delete k", "cas k --absent v", "list"]) {
-      await ask(client, line);
-    }
+    const client = new RecordedKvClient({ backend: backend as never, clock, unique }, file);
+    const ask: Ask = (line, base64 = false) => {
+      const parsed = (base64 ? base64Language : language).line(line);
+      if (!parsed?.ok || parsed.request.op === "watch") throw new Error(line);
+      return clock.settle(client.run(parsed.request));
+    };
+    await test(ask, backend, path);
     file.close();
+  });
+}
+
+type Ask = (line: string, base64?: boolean) => ReturnType<RecordedKvClient["run"]>;
+
+Deno.test("a recorded store client writes what it did in the words of the checker", async () => {
+  const recorded = await ofStore(async (ask) => {
+    const lines = ["set k v", "get k", "get none", "cas k w x", "cas k --absent x"];
+    for (const line of [...lines, "delete k", "delete k", "cas k --absent v", "list"]) {
+      await ask(line);
+    }
   });
   assertEquals(recorded, [
     ["set", "k", "v", "ok", null, null],
@@ -89,12 +88,9 @@ Deno.test("a recorded store client writes what it did in the words of the checke
 });
 
 Deno.test("bytes that are not text are recorded as base64, unlike any text", async () => {
-  const recorded = await inFile("kv", async (path) => {
-    const file = new RecordFile(path, "kv");
-    const client = kvClient(new Direct(new Store()), file);
-    await ask(client, "set aw== /w==", true);
-    await ask(client, "set l base64:/w==");
-    file.close();
+  const recorded = await ofStore(async (ask) => {
+    await ask("set aw== /w==", true);
+    await ask("set l base64:/w==");
   });
   assertEquals(recorded.map(([, key, value]) => [key, value]), [
     ["k", "base64:/w=="],
@@ -103,18 +99,14 @@ Deno.test("bytes that are not text are recorded as base64, unlike any text", asy
 });
 
 Deno.test("an answer that is lost and a request id that may be a repeat are unknown", async () => {
-  const recorded = await inFile("kv", async (path) => {
-    const backend = new Direct(new Store());
-    const file = new RecordFile(path, "kv");
-    const client = kvClient(backend, file);
+  const recorded = await ofStore(async (ask, backend, path) => {
     backend.lost = true;
-    await ask(client, "set k v");
+    await ask("set k v");
     backend.lost = false;
-    await ask(client, "set k w --request-id mine");
-    await ask(client, "set k x");
-    await ask(client, "set k w --request-id mine");
-    await ask(client, "get k");
-    file.close();
+    await ask("set k w --request-id mine");
+    await ask("set k x");
+    await ask("set k w --request-id mine");
+    await ask("get k");
     const names = readHistory(Deno.readTextFileSync(path)).operations.map(({ process }) => process);
     assertEquals(new Set(names).size, 4, "a client whose request may be open gets no other one");
   });
@@ -128,13 +120,10 @@ Deno.test("an answer that is lost and a request id that may be a repeat are unkn
 });
 
 Deno.test("a key that expires is refused where it would be recorded", async () => {
-  await inFile("kv", async (path) => {
-    const file = new RecordFile(path, "kv");
-    const client = kvClient(new Direct(new Store()), file);
-    const outcome = await ask(client, "set k v --ttl 5s");
+  await ofStore(async (ask) => {
+    const outcome = await ask("set k v --ttl 5s");
     assertEquals(outcome.ok ? null : outcome.failure.code, "invalid_argument");
-    assertEquals((await ask(client, "get k")).ok, false);
-    file.close();
+    assertEquals((await ask("get k")).ok, false);
   });
 });
 

@@ -15,11 +15,13 @@ import { securityFlags } from "../../../lib/tools/cli/common_flags.ts";
 import { parseCommand } from "../../../lib/tools/cli/parse.ts";
 import { replaced, temporaryDirectory, variable } from "../../surroundings.ts";
 
-/** Runs with a state directory of its own and gives the test its path. */
-function withState(test: (directory: string) => void): void {
-  const directory = temporaryDirectory();
-  using _ = variable("XDG_STATE_HOME", directory);
-  test(directory);
+/** Declares a test that runs with a state directory of its own, and gets its path. */
+function test(name: string, run: (directory: string) => void): void {
+  Deno.test(name, () => {
+    const directory = temporaryDirectory();
+    using _ = variable("XDG_STATE_HOME", directory);
+    run(directory);
+  });
 }
 
 function written(directory: string, text: string, mode = 0o600): string {
@@ -29,22 +31,20 @@ function written(directory: string, text: string, mode = 0o600): string {
   return path;
 }
 
-Deno.test("servers of one user share a secret that others cannot read, and clients need none", () => {
-  withState((directory) => {
-    assertEquals(clientCredential({}).kind, "anonymous");
-    const first = serverSecret({}, true);
-    assertEquals(serverSecret({}, true), first);
-    assertEquals([first.token.length, first.openToClients], [64, true]);
-    const files = [...Deno.readDirSync(join(directory, "trilog"))].map(({ name }) => name);
-    assertEquals(files, ["secret"]);
-    assertEquals(Deno.statSync(join(directory, "trilog/secret")).mode! & 0o777, 0o600);
-    assertEquals(Deno.statSync(join(directory, "trilog")).mode! & 0o777, 0o700);
-    assertEquals(clientCredential({}).kind, "client");
-    assertEquals(serverSecret({ insecure: true }, false), { token: "", openToClients: true });
-  });
+test("servers of one user share a secret that others cannot read, and clients need none", (directory) => {
+  assertEquals(clientCredential({}).kind, "anonymous");
+  const first = serverSecret({}, true);
+  assertEquals(serverSecret({}, true), first);
+  assertEquals([first.token.length, first.openToClients], [64, true]);
+  const files = [...Deno.readDirSync(join(directory, "trilog"))].map(({ name }) => name);
+  assertEquals(files, ["secret"]);
+  assertEquals(Deno.statSync(join(directory, "trilog/secret")).mode! & 0o777, 0o600);
+  assertEquals(Deno.statSync(join(directory, "trilog")).mode! & 0o777, 0o700);
+  assertEquals(clientCredential({}).kind, "client");
+  assertEquals(serverSecret({ insecure: true }, false), { token: "", openToClients: true });
 });
 
-Deno.test("a secret has its name only when a power failure cannot empty it", () => {
+test("a secret has its name only when a power failure cannot empty it", () => {
   const { linkSync, FsFile: { prototype } } = Deno;
   const { syncSync } = prototype;
   const calls: string[] = [];
@@ -60,52 +60,46 @@ Deno.test("a secret has its name only when a power failure cannot empty it", () 
       linkSync(from, to);
     },
   });
-  withState(() => serverSecret({}, true));
+  serverSecret({}, true);
   assertEquals(calls, ["sync", "link"]);
 });
 
-Deno.test("the password of a file is its first line, where it is set and where it is used", () => {
-  withState((directory) => {
-    for (const text of ["geheimwort\n# for the shop\n", "geheimwort \r\n", "\ngeheimwort"]) {
-      assertEquals(readSecret(written(directory, text), "password", {}), "geheimwort");
-      assertEquals(secretLine(text).trimEnd(), "geheimwort");
-    }
-    const latin1 = join(directory, "latin1");
-    Deno.writeFileSync(latin1, new Uint8Array([0x53, 0xfc, 0x64]), { mode: 0o600 });
-    assertThrows(() => readSecret(latin1, "password", {}), TrilogError, "not UTF-8");
-    const flags = { user: "ann", passwordFile: latin1 };
-    assertThrows(() => clientCredential(flags), TrilogError, "not UTF-8");
-  });
+test("the password of a file is its first line, where it is set and where it is used", (directory) => {
+  for (const text of ["geheimwort\n# for the shop\n", "geheimwort \r\n", "\ngeheimwort"]) {
+    assertEquals(readSecret(written(directory, text), "password", {}), "geheimwort");
+    assertEquals(secretLine(text).trimEnd(), "geheimwort");
+  }
+  const latin1 = join(directory, "latin1");
+  Deno.writeFileSync(latin1, new Uint8Array([0x53, 0xfc, 0x64]), { mode: 0o600 });
+  assertThrows(() => readSecret(latin1, "password", {}), TrilogError, "not UTF-8");
+  const flags = { user: "ann", passwordFile: latin1 };
+  assertThrows(() => clientCredential(flags), TrilogError, "not UTF-8");
 });
 
-Deno.test("a secret that others may read is refused, unless --insecure allows it", () => {
-  withState((directory) => {
-    const tokenFile = written(directory, "a token\n", 0o640);
-    assertThrows(() => serverSecret({ tokenFile }, false), TrilogError, "others may read it");
-    assertThrows(() => clientCredential({ tokenFile }), TrilogError, "others may read it");
-    const { token, openToClients } = serverSecret({ tokenFile, insecure: true }, false);
-    assertEquals([token, openToClients], ["a token", false]);
-    serverSecret({}, true);
-    Deno.chmodSync(join(directory, "trilog/secret"), 0o604);
-    assertThrows(() => serverSecret({}, true), TrilogError, "others may read it");
-  });
+test("a secret that others may read is refused, unless --insecure allows it", (directory) => {
+  const tokenFile = written(directory, "a token\n", 0o640);
+  assertThrows(() => serverSecret({ tokenFile }, false), TrilogError, "others may read it");
+  assertThrows(() => clientCredential({ tokenFile }), TrilogError, "others may read it");
+  const { token, openToClients } = serverSecret({ tokenFile, insecure: true }, false);
+  assertEquals([token, openToClients], ["a token", false]);
+  serverSecret({}, true);
+  Deno.chmodSync(join(directory, "trilog/secret"), 0o604);
+  assertThrows(() => serverSecret({}, true), TrilogError, "others may read it");
 });
 
-Deno.test("attack: another user has made the data directory, or may write to it", () => {
-  withState((directory) => {
-    const data = join(directory, "data");
-    refuseForeignDirectory(data, {});
-    Deno.mkdirSync(data);
-    refuseForeignDirectory(data, {});
-    Deno.chmodSync(data, 0o1777);
-    const use = () => refuseForeignDirectory(data, {});
-    assertThrows(use, TrilogError, "others may write to it");
-    refuseForeignDirectory(data, { insecure: true });
-    if (Deno.uid() !== 0) return;
-    Deno.chmodSync(data, 0o700);
-    Deno.chownSync(data, 65_534, null);
-    assertThrows(use, TrilogError, "it belongs to another user");
-  });
+test("attack: another user has made the data directory, or may write to it", (directory) => {
+  const data = join(directory, "data");
+  refuseForeignDirectory(data, {});
+  Deno.mkdirSync(data);
+  refuseForeignDirectory(data, {});
+  Deno.chmodSync(data, 0o1777);
+  const use = () => refuseForeignDirectory(data, {});
+  assertThrows(use, TrilogError, "others may write to it");
+  refuseForeignDirectory(data, { insecure: true });
+  if (Deno.uid() !== 0) return;
+  Deno.chmodSync(data, 0o700);
+  Deno.chownSync(data, 65_534, null);
+  assertThrows(use, TrilogError, "it belongs to another user");
 });
 
 Deno.test("the environment may name the file of the token", () => {
@@ -116,12 +110,10 @@ Deno.test("the environment may name the file of the token", () => {
   assertEquals(parseCommand(command, [], environment).flags.tokenFile, "/etc/token");
 });
 
-Deno.test("a server does not start with the token of clients", () => {
-  withState((directory) => {
-    const tokenFile = written(directory, clientToken("a token"));
-    assertThrows(() => serverSecret({ tokenFile }, false), TrilogError, "it is for clients");
-    assertEquals(clientCredential({ tokenFile }).kind, "client");
-  });
+test("a server does not start with the token of clients", (directory) => {
+  const tokenFile = written(directory, clientToken("a token"));
+  assertThrows(() => serverSecret({ tokenFile }, false), TrilogError, "it is for clients");
+  assertEquals(clientCredential({ tokenFile }).kind, "client");
 });
 
 Deno.test("attack: an address that is open to others, without any secret", () => {

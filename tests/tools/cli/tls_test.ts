@@ -18,7 +18,7 @@ import { systemClock } from "../../../lib/base/system_clock.ts";
 import { success } from "../../../lib/queue/http/message.ts";
 import { HttpServer } from "../../../lib/queue/http/system_server.ts";
 import { type Certificate, TlsSockets } from "../../../lib/consensus/net/tls.ts";
-import { temporaryDirectory } from "../../surroundings.ts";
+import { replaced, temporaryDirectory } from "../../surroundings.ts";
 
 const root = temporaryDirectory();
 const authority = await openAuthority(join(root, "tls"));
@@ -39,6 +39,13 @@ async function issued(host = "127.0.0.1"): Promise<Certificate> {
   return { cert: Deno.readTextFileSync(cert), key: Deno.readTextFileSync(key) };
 }
 
+async function newServer(host?: string): Promise<TlsSockets> {
+  return new TlsSockets({ authorities: [], certificate: await issued(host) });
+}
+
+const client = new TlsSockets({ authorities: [authorityText], certificate: null });
+const stranger = new TlsSockets({ authorities: null, certificate: null });
+
 /** Answers each connection with what it says, until the listener is closed. */
 function echo(sockets: TlsSockets): { address: string; stop(): void } {
   const listener = sockets.listen("127.0.0.1:0");
@@ -54,13 +61,11 @@ function echo(sockets: TlsSockets): { address: string; stop(): void } {
     }
     socket.close();
   };
-  void (async () => {
-    try {
-      for (;;) void serve(await listener.accept());
-    } catch {
-      // It was closed.
-    }
-  })();
+  const acceptAll = async () => {
+    for (;;) void serve(await listener.accept());
+  };
+  // It ends when the listener is closed.
+  acceptAll().catch(() => {});
   return { address: listener.address, stop: () => listener.close() };
 }
 
@@ -125,9 +130,7 @@ Deno.test("under Node.js a client names the server that it dials", async () => {
 });
 
 Deno.test("a client that trusts the authority talks to the server, another one does not", async () => {
-  const server = new TlsSockets({ authorities: [], certificate: await issued() });
-  const { address, stop } = echo(server);
-  const client = new TlsSockets({ authorities: [authorityText], certificate: null });
+  const { address, stop } = echo(await newServer());
   const socket = await client.connect(address);
   assertEquals([await said(socket, "hello"), socket.encrypted], ["hello", true]);
   socket.close();
@@ -135,16 +138,14 @@ Deno.test("a client that trusts the authority talks to the server, another one d
   const node = await connectNode(parseAddress(address), { tls: { authorities: [authorityText] } });
   assertEquals([await said(node, "hello"), node.encrypted], ["hello", true]);
   node.close();
-  const stranger = new TlsSockets({ authorities: null, certificate: null });
   await assertRejects(() => stranger.connect(address), Error, "certificate");
   stop();
 });
 
 Deno.test("a dial of a name that no certificate can have closes its connection", async () => {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const client = new TlsSockets({ authorities: null, certificate: null });
   const { port } = listener.addr as Deno.NetAddr;
-  await assertRejects(() => client.connect(`127.1:${port}`), TypeError);
+  await assertRejects(() => stranger.connect(`127.1:${port}`), TypeError);
   const accepted = await listener.accept();
   let isClosed = false;
   void accepted.read(new Uint8Array(1)).then((count) => isClosed = count === null);
@@ -156,7 +157,6 @@ Deno.test("a dial of a name that no certificate can have closes its connection",
 Deno.test("dials of a process that is stopped do not take all descriptors", async () => {
   const stopped = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const { port } = stopped.addr as Deno.NetAddr;
-  const client = new TlsSockets({ authorities: null, certificate: null });
   let open = 0;
   const readAll = async (connection: Deno.Conn) => {
     open += 1;
@@ -167,7 +167,7 @@ Deno.test("dials of a process that is stopped do not take all descriptors", asyn
   };
   const attempt = new AbortController();
   for (let at = 0; at < 300; at += 1) {
-    client.connect(`127.0.0.1:${port}`, attempt.signal).catch(() => {});
+    stranger.connect(`127.0.0.1:${port}`, attempt.signal).catch(() => {});
   }
   for (let at = 0; at < 300; at += 1) void readAll(await stopped.accept());
   attempt.abort();
@@ -176,9 +176,8 @@ Deno.test("dials of a process that is stopped do not take all descriptors", asyn
 });
 
 Deno.test("a certificate is renewed while connections stay, and one that is wrong is refused", async () => {
-  const server = new TlsSockets({ authorities: [], certificate: await issued("former.example") });
+  const server = await newServer("former.example");
   const { address, stop } = echo(server);
-  const client = new TlsSockets({ authorities: [authorityText], certificate: null });
   const before = await client.connect(address);
   const { cert } = await issued();
   const { key } = await issued();
@@ -192,7 +191,7 @@ Deno.test("a certificate is renewed while connections stay, and one that is wron
 });
 
 Deno.test("a port is bound again where its certificate is renewed without a descriptor or its address", async () => {
-  const server = new TlsSockets({ authorities: [], certificate: await issued() });
+  const server = await newServer();
   const { address, stop } = echo(server);
   const { listenTls } = Deno;
   let calls = 0;
@@ -203,33 +202,25 @@ Deno.test("a port is bound again where its certificate is renewed without a desc
     const code = calls === 2 ? "EMFILE" : "EADDRNOTAVAIL";
     throw Object.assign(new Error(`The port cannot be bound: ${code}`), { code });
   };
-  Object.assign(Deno, { listenTls: failing });
-  try {
-    await server.renew(await issued());
-  } finally {
-    Object.assign(Deno, { listenTls });
-  }
-  const socket = await new TlsSockets({ authorities: [authorityText], certificate: null })
-    .connect(address);
+  using _ = replaced(Deno, { listenTls: failing });
+  await server.renew(await issued());
+  const socket = await client.connect(address);
   assertEquals([await said(socket, "hello"), calls], ["hello", 4]);
   socket.close();
   stop();
 });
 
 Deno.test("a server stops while its port waits to be bound again", async () => {
-  const server = new TlsSockets({ authorities: [], certificate: await issued() });
+  const server = await newServer();
   const listener = server.listen("127.0.0.1:0");
   const renewed = server.renew(await issued());
   listener.close();
   await renewed;
-  const again = server.listen(listener.address);
-  again.close();
+  server.listen(listener.address).close();
 });
 
 Deno.test("openssl verifies the chain", { ignore: program === null }, async () => {
-  const { address, stop } = echo(
-    new TlsSockets({ authorities: [], certificate: await issued() }),
-  );
+  const { address, stop } = echo(await newServer());
   assertStringIncludes(await openssl(address), "Verify return code: 0 (ok)");
   stop();
 });
@@ -245,7 +236,7 @@ Deno.test("a key that others may read, and half a pair, are refused", async () =
 });
 
 Deno.test("attack: connections without a TLS handshake fill the descriptors of a server", async () => {
-  const server = new TlsSockets({ authorities: [], certificate: await issued() });
+  const server = await newServer();
   const listener = server.listen("127.0.0.1:0");
   const address = parseAddress(listener.address);
   let patienceMs = 50;
@@ -267,7 +258,6 @@ Deno.test("attack: connections without a TLS handshake fill the descriptors of a
     return connection;
   };
   while (silent.length < 600) await connect();
-  const client = new TlsSockets({ authorities: [authorityText], certificate: null });
   // From a number of such connections on, newer ones take the place of the oldest.
   for (let ended = false; !ended;) {
     const first = await connect();
@@ -295,8 +285,7 @@ Deno.test("a handshake that outlives its listener ends, and the client may dial 
   const listener = await GuardedTlsListener.listen(where, await issued());
   const late = await Deno.connect(where);
   // The listener has the connection once a later one was accepted.
-  const first = new TlsSockets({ authorities: [authorityText], certificate: null })
-    .connect(`127.0.0.1:${where.port}`);
+  const first = client.connect(`127.0.0.1:${where.port}`);
   (await listener.accept()).close();
   (await first).close();
   listener.close();
@@ -310,7 +299,6 @@ Deno.test("a handshake that outlives its listener ends, and the client may dial 
 Deno.test("attack: connections that are not accepted yet take all descriptors", async () => {
   const where = { hostname: "127.0.0.1", port: freePort() };
   const listener = await GuardedTlsListener.listen(where, await issued());
-  const client = new TlsSockets({ authorities: [authorityText], certificate: null });
   let ended = 0;
   const sockets: Socket[] = [];
   for (let round = 0; round < 27; round += 1) {

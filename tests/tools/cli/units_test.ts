@@ -32,25 +32,21 @@ Deno.test("durations read with their unit, and a bare 0", () => {
 });
 
 Deno.test("durations without a unit, with a sign or below a millisecond are refused", () => {
-  for (
-    const text of [
-      "",
-      "5",
-      "-5s",
-      "+5s",
-      "s",
-      "1e3s",
-      "0.5ms",
-      "1s2m",
-      "1m1m",
-      "5M",
-      "1,5s",
-      "1h 30",
-      "∞s",
-    ]
-  ) {
-    assertEquals(parseDuration(text), null, text);
-  }
+  const texts = [
+    "",
+    "5",
+    "-5s",
+    "+5s",
+    "s",
+    "1e3s",
+    "0.5ms",
+    "1s2m",
+    "1m1m",
+    "5M",
+    "1,5s",
+    "1h 30",
+  ];
+  for (const text of [...texts, "∞s"]) assertEquals(parseDuration(text), null, text);
 });
 
 Deno.test("sizes read in binary and decimal units, and plain numbers are bytes", () => {
@@ -93,20 +89,9 @@ Deno.test("a formatted duration or size reads back as the same", () => {
 });
 
 Deno.test("rounded forms keep three digits", () => {
-  assertEquals([0.42, 12.345, 999, 1_240, 192_000, 18_420_000].map(roundedDuration), [
-    "0.42ms",
-    "12.3ms",
-    "999ms",
-    "1.24s",
-    "3m 12s",
-    "5h 7m",
-  ]);
-  assertEquals([0, 1_023, 1_536, 2 ** 20 * 123.4, 2 ** 30 * 1.456].map(roundedSize), [
-    "0B",
-    "1023B",
-    "1.5KiB",
-    "123MiB",
-    "1.46GiB",
-  ]);
+  const durations = [0.42, 12.345, 999, 1_240, 192_000, 18_420_000].map(roundedDuration);
+  assertEquals(durations, ["0.42ms", "12.3ms", "999ms", "1.24s", "3m 12s", "5h 7m"]);
+  const sizes = [0, 1_023, 1_536, 2 ** 20 * 123.4, 2 ** 30 * 1.456].map(roundedSize);
+  assertEquals(sizes, ["0B", "1023B", "1.5KiB", "123MiB", "1.46GiB"]);
   assertEquals([0, 999, 1_000, 1_234_567].map(groupedNumber), ["0", "999", "1,000", "1,234,567"]);
 });
