@@ -5,11 +5,11 @@
 
 import { createHash } from "node:crypto";
 import { charactersOf, equalBytes, textOf } from "../../base/bytes.ts";
-import { TrilogError } from "../../base/errors.ts";
-import type { UserDirectory } from "../../consensus/net/credentials.ts";
+import type { TrilogError } from "../../base/errors.ts";
 import type { LoginAttempts } from "../../consensus/net/login_attempts.ts";
 import { isPassword } from "../../consensus/net/scram.ts";
 import type { Access, Principal, Right } from "../access/access.ts";
+import { unserved } from "./message.ts";
 import type { Parameters } from "./parameters.ts";
 
 export interface AdmissionOptions {
@@ -39,7 +39,7 @@ const MESSAGE_RIGHTS: { readonly [route: string]: Right } = {
 export class Admission {
   constructor(private readonly options: AdmissionOptions) {}
 
-  get users(): UserDirectory {
+  get access(): Access {
     return this.options.access;
   }
 
@@ -59,7 +59,7 @@ export class Admission {
     const state = /^bearer$/i.test(scheme) && token !== ""
       ? "that is not the clients' token, which `trilog token client --token-file FILE` prints"
       : `Authorization: ${needed} is needed`;
-    throw new TrilogError("unauthorized", `Cannot serve request: ${state}`);
+    throw unserved("unauthorized", state);
   }
 
   /**
@@ -72,11 +72,6 @@ export class Admission {
     this.options.access.authorize(principal, right, parameters.text("topic", "topic_name"));
   }
 
-  /** See `Access.mayReadLog`. */
-  mayReadLog(principal: Principal, topic: string): boolean {
-    return this.options.access.mayReadLog(principal, topic);
-  }
-
   private login(encoded: string, from: string): Principal {
     const { access, attempts } = this.options;
     const [, name = "", password = ""] = /^([^:]*):(.*)$/s.exec(decoded(encoded)) ?? [];
@@ -84,15 +79,14 @@ export class Admission {
     const isRight = () => verifiers !== null && isPassword(verifiers["sha-256"], password);
     if (!attempts.from(from)(name, isRight) || verifiers === null) {
       if (!access.current) throw unready();
-      throw new TrilogError("unauthorized", "Cannot serve request: wrong user or password");
+      throw unserved("unauthorized", "wrong user or password");
     }
     return { kind: "user", name };
   }
 }
 
 function unready(): TrilogError {
-  const state = "this manager has not heard yet which users there are";
-  return new TrilogError("unavailable", `Cannot serve request: ${state}`);
+  return unserved("unavailable", "this manager has not heard yet which users there are");
 }
 
 /** In UTF-8, or in Latin-1, as some clients write it (RFC 7617, appendix B). */
@@ -112,9 +106,6 @@ function decoded(base64: string): string {
 
 /** Hashes are compared, so that the time taken says nothing of the token. */
 function isSame(given: string, token: string): boolean {
+  const digest = (text: string) => createHash("sha256").update(text).digest();
   return equalBytes(digest(given), digest(token));
-}
-
-function digest(text: string) {
-  return createHash("sha256").update(text).digest();
 }

@@ -9,7 +9,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { visible } from "../../base/visible.ts";
-import type { HttpRequest } from "./message.ts";
+import { type HttpRequest, unserved } from "./message.ts";
 
 type Headers = HttpRequest["headers"];
 
@@ -62,5 +62,5 @@ function isBrowser(headers: Headers): boolean {
 }
 
 function refused(state: string): TrilogError {
-  return new TrilogError("refused_origin", `Cannot serve request: ${state}`);
+  return unserved("refused_origin", state);
 }

@@ -1,69 +1,77 @@
-/** Routes about the servers of the cluster. */
+/** Routes about the topics and the servers of the cluster. */
 
 import {
   type BrokerStatus,
   type ClusterStatus,
   clusterStatusMethod,
+  createTopicMethod,
+  deleteTopicMethod,
   drainBrokerMethod,
   HOMES_TOPIC,
   type ManagerStatus,
+  metadataMethod,
   removeBrokerMethod,
 } from "../protocol/mod.ts";
-import type { Exchange, Queue, Route } from "./exchange.ts";
+import { consistencyOf, type Exchange, type Queue } from "./exchange.ts";
 import { type JsonFields, success } from "./message.ts";
 
 /** A manager that the leader heard within this time lives. */
 const MANAGER_ALIVE_MS = 5_000;
 
-export function clusterRoutes(queue: Queue): Route[] {
-  return [
-    {
-      method: "GET",
-      path: "/brokers",
-      costly: true,
-      async run(exchange) {
-        const status = await statusOf(queue, exchange);
-        return success({ brokers: status.brokers.map((broker) => brokerFields(broker, status)) });
-      },
+export function topicHandlers(queue: Queue) {
+  return {
+    async "POST /topics"({ parameters, managers, leftMs }: Exchange) {
+      const name = parameters.text("name", "topic_name");
+      const partitions = parameters.optionalWhole("number_of_partitions") ?? 1;
+      const settings = { retentionBytes: 0, retentionMs: 0 };
+      const request = { requestId: queue.newRequestId(), name, partitions, settings };
+      await managers.request(createTopicMethod, request, leftMs());
+      return success({ message: `Topic ${name} created with ${partitions} partition(s)` });
     },
-    {
-      method: "GET",
-      path: "/managers",
-      costly: true,
-      async run(exchange) {
-        const { managers } = await statusOf(queue, exchange);
-        const writer = managers.find(({ role }) => role === "leader");
-        return success({ writer: writer?.id ?? null, managers: managers.map(managerFields) });
-      },
+    async "GET /topics"(exchange: Exchange) {
+      const request = { topics: null, consistency: consistencyOf(exchange) };
+      const { topics } = await queue.managers.request(metadataMethod, request, exchange.leftMs());
+      return success({ topics: topics.map(({ name }) => name) });
     },
-    {
-      method: "POST",
-      path: "/brokers/drain",
-      async run({ parameters, managers, leftMs }) {
-        const broker = parameters.text("broker");
-        const draining = !parameters.flag("cancel");
-        const request = { requestId: queue.newRequestId(), broker, draining };
-        await managers.request(drainBrokerMethod, request, leftMs());
-        const state = draining ? "is being emptied: GET /brokers shows how far" : "is in use again";
-        return success({ message: `Broker ${broker} ${state}` });
-      },
+    async "DELETE /topics"({ parameters, managers, leftMs }: Exchange) {
+      const name = parameters.text("name", "topic_name");
+      const request = { requestId: queue.newRequestId(), name };
+      await managers.request(deleteTopicMethod, request, leftMs());
+      return success({ message: `Topic ${name} deleted with all its messages` });
     },
-    {
-      method: "POST",
-      path: "/brokers/remove",
-      async run({ parameters, managers, leftMs }) {
-        const broker = parameters.text("broker");
-        const request = { requestId: queue.newRequestId(), broker };
-        await managers.request(removeBrokerMethod, request, leftMs());
-        return success({ message: `Broker ${broker} removed` });
-      },
-    },
-  ];
+  };
 }
 
-async function statusOf(queue: Queue, { parameters, leftMs }: Exchange): Promise<ClusterStatus> {
-  const consistency = parameters.flag("stale") ? "stale" : "linearizable";
-  return await queue.managers.request(clusterStatusMethod, { consistency }, leftMs());
+export function clusterHandlers(queue: Queue) {
+  const statusOf = (exchange: Exchange) => {
+    const request = { consistency: consistencyOf(exchange) };
+    return queue.managers.request(clusterStatusMethod, request, exchange.leftMs());
+  };
+  return {
+    async "GET /brokers"(exchange: Exchange) {
+      const status = await statusOf(exchange);
+      return success({ brokers: status.brokers.map((broker) => brokerFields(broker, status)) });
+    },
+    async "GET /managers"(exchange: Exchange) {
+      const { managers } = await statusOf(exchange);
+      const writer = managers.find(({ role }) => role === "leader");
+      return success({ writer: writer?.id ?? null, managers: managers.map(managerFields) });
+    },
+    async "POST /brokers/drain"({ parameters, managers, leftMs }: Exchange) {
+      const broker = parameters.text("broker");
+      const draining = !parameters.flag("cancel");
+      const request = { requestId: queue.newRequestId(), broker, draining };
+      await managers.request(drainBrokerMethod, request, leftMs());
+      const state = draining ? "is being emptied: GET /brokers shows how far" : "is in use again";
+      return success({ message: `Broker ${broker} ${state}` });
+    },
+    async "POST /brokers/remove"({ parameters, managers, leftMs }: Exchange) {
+      const broker = parameters.text("broker");
+      const request = { requestId: queue.newRequestId(), broker };
+      await managers.request(removeBrokerMethod, request, leftMs());
+      return success({ message: `Broker ${broker} removed` });
+    },
+  };
 }
 
 function brokerFields(broker: BrokerStatus, { partitions }: ClusterStatus): JsonFields {

@@ -14,6 +14,7 @@ import { displayText, textOf } from "../../base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/keyed_mutex.ts";
 import { limits } from "../../base/limits.ts";
+import { RecentMap } from "../../base/lru.ts";
 import {
   consumerPositionMethod,
   deleteConsumerMethod,
@@ -25,11 +26,10 @@ import {
   type WorkJob,
 } from "../protocol/mod.ts";
 import type { PartitionRequest } from "../client/access.ts";
-import type { Exchange, Queue, Route } from "./exchange.ts";
+import type { Exchange, Queue } from "./exchange.ts";
 import { RequestHash } from "./identities.ts";
 import { type HttpAnswer, type JsonFields, success } from "./message.ts";
-import { RecentMap } from "../../base/lru.ts";
-import { type Registered, Registrations } from "./registrations.ts";
+import { type Registered, type Registrations } from "./registrations.ts";
 
 /** One request on its way through the partitions. */
 interface Visit {
@@ -47,27 +47,16 @@ export class Consuming {
   private readonly nextTurns = new RecentMap<string, number | null>(limits.registeredConsumers);
   private readonly turns = new KeyedMutex(limits.httpConsumerWaiting);
 
-  private readonly registrations: Registrations;
+  readonly handlers = {
+    "POST /consumer/register": (exchange: Exchange) =>
+      this.registrations.register(exchange, "consumer"),
+    "POST /consumer/consume": (exchange: Exchange) => this.consume(exchange),
+    "GET /consumer/consume": (exchange: Exchange) => this.consume(exchange),
+    "GET /size": (exchange: Exchange) => this.size(exchange),
+    "DELETE /consumer": (exchange: Exchange) => this.delete(exchange),
+  };
 
-  constructor(private readonly queue: Queue) {
-    this.registrations = new Registrations(queue);
-  }
-
-  routes(): Route[] {
-    const register = (exchange: Exchange) => this.registrations.register(exchange, "consumer");
-    return [
-      { method: "POST", path: "/consumer/register", run: register },
-      { method: "POST", path: "/consumer/consume", run: (exchange) => this.consume(exchange) },
-      {
-        method: "GET",
-        path: "/consumer/consume",
-        changes: true,
-        run: (exchange) => this.consume(exchange),
-      },
-      { method: "GET", path: "/size", run: (exchange) => this.size(exchange) },
-      { method: "DELETE", path: "/consumer", run: (exchange) => this.delete(exchange) },
-    ];
-  }
+  constructor(private readonly queue: Queue, private readonly registrations: Registrations) {}
 
   private consume(exchange: Exchange): Promise<HttpAnswer> {
     const id = exchange.parameters.whole("consumer_id");
@@ -75,24 +64,22 @@ export class Consuming {
     return this.turns.run(id, async () => {
       refuseGone(exchange);
       // Without an id of the client's only our own repeats are recognised.
-      const hash = new RequestHash(given === null ? "own" : "consume", id, given ?? this.newId());
+      const unique = given ?? this.queue.newRequestId();
+      const hash = new RequestHash(given === null ? "own" : "consume", id, unique);
       const visit = { requestId: hash.id, repeatable: given !== null, exchange };
-      const { partition, offset, value, skipped } = await this.registrations.use(
-        exchange,
-        "consumer",
-        (consumer) => {
-          const wanted = wantedPartition(consumer, exchange);
-          const order = wanted !== null
-            ? [wanted]
-            : given === null
-            ? rotation((this.lastPartitions.get(id) ?? -1) + 1, consumer.partitions)
-            : visitingOrder(consumer, hash);
-          return this.firstMessage({ ...visit, consumer }, order);
-        },
-        ({ offset }) => offset !== null,
-      );
+      const take = (consumer: Registered) => {
+        const wanted = wantedPartition(consumer, exchange);
+        const order = wanted !== null
+          ? [wanted]
+          : given === null
+          ? rotation((this.lastPartitions.get(id) ?? -1) + 1, consumer.partitions)
+          : visitingOrder(consumer, hash);
+        return this.firstMessage({ ...visit, consumer }, order);
+      };
+      const { partition, offset, value, skipped } = await this.registrations
+        .use(exchange, "consumer", take, ({ offset }) => offset !== null);
       const message = offset === null ? { message: null } : messageFields(value);
-      return success({ ...message, partition, offset, ...skippedFields(skipped) });
+      return success({ ...message, partition, offset, ...skipped === 0 ? {} : { skipped } });
     });
   }
 
@@ -137,7 +124,9 @@ export class Consuming {
     } catch (thrown) {
       const error = toTrilogError(thrown);
       if (error.code === "offset_out_of_range") return await this.dequeue(visit, partition);
-      throw error.code === "stale_sequence" ? overtaken(id, error) : error;
+      if (error.code !== "stale_sequence") throw error;
+      const message = `Cannot consume as consumer ${id}: another request of it came first`;
+      throw new TrilogError("unavailable", message, { cause: error });
     }
   }
 
@@ -192,25 +181,26 @@ export class Consuming {
         const { partitions } = await this.queue.topic(topic);
         await Promise.all(partitions.map(({ partition }) => {
           const request = { consumer: id };
-          const method = deleteConsumerMethod;
           const bounds = { deadlineMs: leftMs(), signal };
-          return this.queue.partitionRequest(topic, partition, method, request, bounds);
+          return this.queue.partitionRequest(
+            topic,
+            partition,
+            deleteConsumerMethod,
+            request,
+            bounds,
+          );
         }));
-        const request = { requestId: this.newId(), kind: "consumer", id } as const;
+        const request = { requestId: this.queue.newRequestId(), kind: "consumer", id } as const;
         await managers.request(forgetMethod, request, leftMs());
       });
       return success({ message: `Consumer ${id} deleted` });
     });
   }
-
-  private newId(): string {
-    return this.queue.newRequestId();
-  }
 }
 
 /** Those of the registration's time in an order made from the request, later ones behind them. */
 function visitingOrder(
-  { partitions, registeredPartitions }: Pick<Registered, "partitions" | "registeredPartitions">,
+  { partitions, registeredPartitions }: Registered,
   hash: RequestHash,
 ): number[] {
   const old = rotation(hash.below(registeredPartitions), registeredPartitions);
@@ -239,14 +229,6 @@ function refuseGone({ signal }: Exchange): void {
   if (signal.aborted) throw new TrilogError("cancelled", "Cannot consume: the client has gone");
 }
 
-function overtaken(consumer: number, cause: TrilogError): TrilogError {
-  return new TrilogError(
-    "unavailable",
-    `Cannot consume as consumer ${consumer}: another request of it came first`,
-    { cause },
-  );
-}
-
 /** A topic that was deleted meanwhile has taken its consumers with it. */
 async function orGone(work: () => Promise<void>): Promise<void> {
   try {
@@ -257,12 +239,11 @@ async function orGone(work: () => Promise<void>): Promise<void> {
   }
 }
 
+type RecordField = "offset" | "timestampMs" | "key" | "value" | "headers";
+
 /** A message with all that belongs to it. */
 export function recordFields(
-  { offset, timestampMs, key, value, headers }: Pick<
-    WorkJob,
-    "offset" | "timestampMs" | "key" | "value" | "headers"
-  >,
+  { offset, timestampMs, key, value, headers }: Pick<WorkJob, RecordField>,
 ): JsonFields {
   const named = headers.map(({ key, value }) => [key, messageFields(value).message]);
   return {
@@ -282,8 +263,4 @@ export function messageFields(value: Uint8Array | null): JsonFields {
   } catch {
     return { message: displayText(value), message_base64: value.toBase64() };
   }
-}
-
-function skippedFields(skipped: number): JsonFields {
-  return skipped === 0 ? {} : { skipped };
 }

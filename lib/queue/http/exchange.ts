@@ -33,6 +33,8 @@ export interface Exchange {
   leftMs(): number;
 }
 
+export type Handler = (exchange: Exchange) => Promise<HttpAnswer>;
+
 export interface Route {
   readonly method: string;
   readonly path: string;
@@ -44,10 +46,15 @@ export interface Route {
   readonly open?: true;
   /** Names of its parameters, where others are refused. */
   readonly takes?: readonly string[];
-  readonly run: (exchange: Exchange) => Promise<HttpAnswer>;
+  readonly run: Handler;
 }
 
 /** The topic that a request names. */
 export function topicOf({ parameters }: Exchange): string {
   return parameters.text("topic", "topic_name");
+}
+
+/** `stale`: any manager may answer from its own copy. */
+export function consistencyOf({ parameters }: Exchange): "stale" | "linearizable" {
+  return parameters.flag("stale") ? "stale" : "linearizable";
 }

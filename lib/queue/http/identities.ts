@@ -1,7 +1,7 @@
 /** PURE. What is derived from the ids of requests: the same id gives the same, on any manager. */
 
 import { createHash } from "node:crypto";
-import { hexOf, viewOf } from "../../base/bytes.ts";
+import { viewOf } from "../../base/bytes.ts";
 
 /** A hash of some words; different lists of words give different hashes. */
 export class RequestHash {
@@ -13,7 +13,7 @@ export class RequestHash {
 
   /** 32 hexadecimal digits. */
   get id(): string {
-    return hexOf(this.bytes.subarray(0, 16));
+    return this.bytes.subarray(0, 16).toHex();
   }
 
   /** A whole number below 2^52. */

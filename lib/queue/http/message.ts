@@ -1,7 +1,6 @@
 /** PURE. Requests and answers of the HTTP API, apart from any server. */
 
-import { TrilogError } from "../../base/errors.ts";
-import type { ErrorCode } from "../../base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 
 export interface HttpRequest {
@@ -92,8 +91,12 @@ export function text(body: string, contentType: string): HttpAnswer {
   return { status: 200, headers: { "content-type": contentType }, body };
 }
 
-export function noSuchRoute(): TrilogError {
-  return new TrilogError("no_such_route", "Cannot serve request: there is no such path");
+export function unreadable(state: string, code: ErrorCode = "malformed"): TrilogError {
+  return new TrilogError(code, `Cannot read request: ${state}`);
+}
+
+export function unserved(code: ErrorCode, state: string): TrilogError {
+  return new TrilogError(code, `Cannot serve request: ${state}`);
 }
 
 function headersFor(status: number): Record<string, string> {

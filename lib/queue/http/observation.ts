@@ -16,7 +16,7 @@ import {
 } from "../../base/metrics.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { metadataMethod } from "../protocol/mod.ts";
-import type { Exchange, Queue, Route } from "./exchange.ts";
+import type { Exchange, Queue } from "./exchange.ts";
 import { failure, type HttpAnswer, success, text } from "./message.ts";
 
 /** What the API cannot ask by way of the queue: about single servers. */
@@ -36,43 +36,23 @@ const READY_MS = 1_000;
 const SCRAPE_MS = 1_000;
 const PROMETHEUS = "text/plain; version=0.0.4; charset=utf-8";
 
-export function observationRoutes(
+export function observationHandlers(
   queue: Queue,
   observation: Observation,
   ownFamilies: () => MetricFamily[],
-): Route[] {
-  return [
-    {
-      method: "GET",
-      path: "/health",
-      open: true,
-      run: (exchange) => health(observation, exchange),
+) {
+  const { name: server, isRegistered } = observation;
+  return {
+    "GET /health": (exchange: Exchange) => health(observation, exchange),
+    "GET /health/live": () => Promise.resolve(success({ manager: server, live: true })),
+    "GET /health/ready": (exchange: Exchange) => health(observation, exchange, isRegistered),
+    async "GET /metrics"(exchange: Exchange) {
+      const counts = await clusterCounts(queue, observation, exchange);
+      const role = counts.find((one) => one.server === server)?.role ?? "manager";
+      counts.push({ role, server, families: ownFamilies() });
+      return text(await textOf(counts, queue.clock), PROMETHEUS);
     },
-    {
-      method: "GET",
-      path: "/health/live",
-      open: true,
-      run: () => Promise.resolve(success({ manager: observation.name, live: true })),
-    },
-    {
-      method: "GET",
-      path: "/health/ready",
-      open: true,
-      run: (exchange) => health(observation, exchange, observation.isRegistered),
-    },
-    {
-      method: "GET",
-      path: "/metrics",
-      costly: true,
-      async run(exchange) {
-        const counts = await clusterCounts(queue, observation, exchange);
-        const { name: server } = observation;
-        const role = counts.find((one) => one.server === server)?.role ?? "manager";
-        counts.push({ role, server, families: ownFamilies() });
-        return text(await textOf(counts, queue.clock), PROMETHEUS);
-      },
-    },
-  ];
+  };
 }
 
 /**

@@ -11,7 +11,7 @@ import { suggestion } from "../../base/suggest.ts";
 import { visible } from "../../base/visible.ts";
 import { fileText } from "../../base/text_encoding.ts";
 import { readTime } from "../../base/times.ts";
-import type { HttpRequest } from "./message.ts";
+import { type HttpRequest, unreadable } from "./message.ts";
 
 /** A long body has a long text, and no more values than this: they cost far more to read. */
 const MOST_VALUES = 256;
@@ -28,7 +28,7 @@ export class Parameters {
   ): Parameters {
     const values = new Map<string, unknown>(inPath);
     for (const [name, value] of [...queryOf(request.query), ...bodyOf(request.body)]) {
-      if (values.has(name)) throw malformed("a parameter is given twice");
+      if (values.has(name)) throw unreadable("a parameter is given twice");
       values.set(name, value);
     }
     return new Parameters(values);
@@ -42,26 +42,26 @@ export class Parameters {
     const stray = [...this.values.keys()].find((name) => !own.includes(name) && !all.has(name));
     if (stray === undefined) return;
     const hint = suggestion(stray, own) || `; this path takes ${own.join(", ") || "none"}`;
-    throw invalid(visible(stray), `there is no such parameter${hint}`);
+    throw invalidParameter(visible(stray), `there is no such parameter${hint}`);
   }
 
   /** The text of a parameter, under the first of `names` that is there. */
   text(...names: readonly string[]): string {
     const value = this.given(names);
-    if (typeof value !== "string") throw invalid(names[0], "a text is needed");
-    if (!value.isWellFormed()) throw invalid(names[0], "it is not valid Unicode");
+    if (typeof value !== "string") throw invalidParameter(names[0], "a text is needed");
+    if (!value.isWellFormed()) throw invalidParameter(names[0], "it is not valid Unicode");
     return value;
   }
 
   /** The same, or null where the parameter is left out or null. */
   optionalText(name: string): string | null {
-    return this.given([name]) === undefined || this.given([name]) === null ? null : this.text(name);
+    return (this.given([name]) ?? null) === null ? null : this.text(name);
   }
 
   /** A whole number from 0 to 2^53 - 1. */
   whole(...names: readonly string[]): number {
     const number = this.optionalWhole(...names);
-    if (number === null) throw invalid(names[0], "it is missing");
+    if (number === null) throw invalidParameter(names[0], "it is missing");
     return number;
   }
 
@@ -71,7 +71,7 @@ export class Parameters {
     if (value === undefined || value === null) return null;
     const number = typeof value === "string" && /^\d{1,16}$/.test(value) ? Number(value) : value;
     if (typeof number === "number" && Number.isSafeInteger(number) && number >= 0) return number;
-    throw invalid(names[0], "a whole number from 0 to 2^53 - 1 is needed");
+    throw invalidParameter(names[0], "a whole number from 0 to 2^53 - 1 is needed");
   }
 
   /** A point in time in milliseconds since 1970; null where it is left out. */
@@ -80,14 +80,14 @@ export class Parameters {
     if (value === undefined || value === null) return null;
     const time = readTime(value);
     if ("timeMs" in time) return time.timeMs;
-    throw invalid(name, time.fault);
+    throw invalidParameter(name, time.fault);
   }
 
   flag(name: string): boolean {
     const value = this.given([name]);
     if (value === undefined || value === false || value === "false") return false;
     if (value === true || value === "true" || value === "") return true;
-    throw invalid(name, "true or false is needed");
+    throw invalidParameter(name, "true or false is needed");
   }
 
   /** The id under which a request may be repeated; null where it has none. */
@@ -97,12 +97,11 @@ export class Parameters {
     const isNumber = typeof value === "number" || typeof value === "bigint";
     const id = isNumber ? String(value) : this.text("request_id");
     if (id.length >= 1 && id.length <= limits.nameCharacters) return id;
-    throw invalid("request_id", `1 to ${limits.nameCharacters} characters are needed`);
+    throw invalidParameter("request_id", `1 to ${limits.nameCharacters} characters are needed`);
   }
 
   private given(names: readonly string[]): unknown {
-    const name = names.find((name) => this.values.has(name));
-    return name === undefined ? undefined : this.values.get(name);
+    return this.values.get(names.find((name) => this.values.has(name)) ?? names[0]);
   }
 }
 
@@ -111,23 +110,23 @@ function queryOf(query: string): Iterable<[string, unknown]> {
   try {
     decodeURIComponent(query.replaceAll("+", " "));
   } catch {
-    throw malformed("the query string is not UTF-8");
+    throw unreadable("the query string is not UTF-8");
   }
   return new URLSearchParams(query).entries();
 }
 
 function bodyOf(body: Uint8Array): [string, unknown][] {
   if (body.length === 0) return [];
-  if (body.length > LONG_BYTES && hasManyValues(body)) throw malformed("the body has many values");
+  if (body.length > LONG_BYTES && hasManyValues(body)) throw unreadable("the body has many values");
   const text = fileText(body, "the body", "malformed");
   let value: unknown;
   try {
     value = parseJson(text);
   } catch {
-    throw malformed(`the body is ${notJson(text)}`);
+    throw unreadable(`the body is ${notJson(text)}`);
   }
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
-    throw malformed("the body is not a JSON object");
+    throw unreadable("the body is not a JSON object");
   }
   return Object.entries(value);
 }
@@ -148,10 +147,6 @@ function hasManyValues(json: Uint8Array): boolean {
 
 const code = { quote: 0x22, comma: 0x2c, bracket: 0x5b, backslash: 0x5c, brace: 0x7b } as const;
 
-function malformed(state: string): TrilogError {
-  return new TrilogError("malformed", `Cannot read request: ${state}`);
-}
-
-function invalid(name: string, state: string): TrilogError {
+export function invalidParameter(name: string, state: string): TrilogError {
   return new TrilogError("invalid_argument", `Cannot use parameter ${name}: ${state}`);
 }

@@ -21,7 +21,7 @@ const consume: RouteReference = {
 };
 
 /** By method and path. */
-export const REFERENCE: Readonly<Record<string, RouteReference>> = {
+export const REFERENCE = {
   "GET /": { does: "this list", takes: [], answers: ["routes"] },
   "POST /session": {
     does: "begin a browser's session, which needs no token until the browser is closed",
@@ -138,7 +138,9 @@ export const REFERENCE: Readonly<Record<string, RouteReference>> = {
     takes: [],
     answers: [],
   },
-};
+} satisfies Record<string, RouteReference>;
+
+export type RouteName = keyof typeof REFERENCE;
 
 /** Second names that every route takes where it has the first. */
 const ALIASES: Readonly<Record<string, readonly string[]>> = { topic: ["topic_name"] };

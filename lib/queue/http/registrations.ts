@@ -45,7 +45,7 @@ const OUTDATED: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 export class Registrations {
-  private readonly confirmed = new RecentMap<string, Confirmed | null>(
+  private readonly confirmed = new RecentMap<string, Confirmed>(
     limits.registeredProducers + limits.registeredConsumers,
   );
 
@@ -96,7 +96,7 @@ export class Registrations {
         if (!OUTDATED.has(toTrilogError(thrown).code)) throw thrown;
       }
     }
-    this.confirmed.set(key, null);
+    this.confirmed.delete(key);
     const untilMs = this.queue.clock.monotonicMs() + CACHED_MS;
     const request = { kind, id, topic };
     const leftMs = exchange.leftMs();
@@ -109,8 +109,8 @@ export class Registrations {
   }
 
   private cached(key: string): RegistrationAnswer | null {
-    const confirmed = this.confirmed.get(key) ?? null;
-    if (confirmed === null || this.queue.clock.monotonicMs() >= confirmed.untilMs) return null;
+    const confirmed = this.confirmed.get(key);
+    if (confirmed === undefined || this.queue.clock.monotonicMs() >= confirmed.untilMs) return null;
     return confirmed.answer;
   }
 
@@ -132,9 +132,7 @@ export class Registrations {
       await this.queue.refresh(exchange.leftMs());
       known = await this.queue.topic(topic);
     }
-    const pinOf = (partition: number) => ({
-      groupId: known.partitions[partition]?.groupId ?? null,
-    });
+    const pinOf = (index: number) => ({ groupId: known.partitions[index]?.groupId ?? null });
     return { ...answer, id, topic, pinOf };
   }
 }

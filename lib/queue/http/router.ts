@@ -19,8 +19,8 @@ import {
   failure,
   type HttpAnswer,
   type HttpRequest,
-  noSuchRoute,
   success,
+  unserved,
   wrongMethod,
 } from "./message.ts";
 import { Parameters } from "./parameters.ts";
@@ -60,7 +60,7 @@ export class HttpRouter {
   private readonly sessions: Sessions;
 
   constructor(private readonly options: HttpRouterOptions) {
-    this.sessions = new Sessions(options.name, options.newIdentity, options.admission.users);
+    this.sessions = new Sessions(options.name, options.newIdentity, options.admission.access);
     for (const route of [...options.routes, this.signIn(), ...options.pages ?? []]) {
       const methods = this.routes.get(route.path) ?? new Map<string, Route>();
       this.routes.set(route.path, methods.set(route.method, route));
@@ -93,8 +93,7 @@ export class HttpRouter {
       run: ({ principal, headers: { origin = "" } }: Exchange) => {
         const { headers, ...answer } = success({ message: "This browser is signed in" });
         const cookie = this.sessions.begin(principal, origin.startsWith("https:"));
-        const all = { ...headers, "set-cookie": cookie };
-        return Promise.resolve({ ...answer, headers: all });
+        return Promise.resolve({ ...answer, headers: { ...headers, "set-cookie": cookie } });
       },
     };
   }
@@ -109,7 +108,7 @@ export class HttpRouter {
       checkHost(headers, this.options.hostNames);
       const principal = route?.open ? ANONYMOUS : await this.principalOf(request);
       if (route === undefined) {
-        if (methods === undefined) throw noSuchRoute();
+        if (methods === undefined) throw unserved("no_such_route", "there is no such path");
         return wrongMethod(methodsOf(methods));
       }
       if (route.method !== "GET" || route.changes) checkChange(method, headers);
@@ -117,10 +116,8 @@ export class HttpRouter {
     } catch (thrown) {
       const error = toTrilogError(thrown);
       if (error.code === "internal") {
-        this.options.logger.error("an HTTP request failed", {
-          path: request.path,
-          reason: error.message,
-        });
+        const fields = { path: request.path, reason: error.message };
+        this.options.logger.error("an HTTP request failed", fields);
       }
       return failure(error);
     }
@@ -136,27 +133,19 @@ export class HttpRouter {
   }
 
   /** What a route makes of a request, or `outcome_unknown` where it takes too long for that. */
-  private async run(
-    route: Route,
-    request: HttpRequest,
-    principal: Principal,
-  ): Promise<HttpAnswer> {
+  private async run(route: Route, request: HttpRequest, principal: Principal): Promise<HttpAnswer> {
     const { admission, managers, clock } = this.options;
     const parameters = Parameters.of(request, parametersInPath(route.path, request.path) ?? []);
     if (route.takes !== undefined) parameters.refuseUnknown(route.takes, PARAMETERS);
     admission.check(principal, route.method, route.path, parameters);
-    const login = new ProvenLogin(admission.users, principal);
+    const login = new ProvenLogin(admission.access, principal);
     const endMs = clock.monotonicMs() + limits.answerMs;
     const late = new AbortController();
     const { promise: overdue, reject } = Promise.withResolvers<never>();
     const timer = clock.after(limits.answerMs + GRACE_MS, () => {
       late.abort();
-      reject(
-        new TrilogError(
-          "outcome_unknown",
-          "Cannot determine the outcome of request: it takes too long",
-        ),
-      );
+      const message = "Cannot determine the outcome of request: it takes too long";
+      reject(new TrilogError("outcome_unknown", message));
     });
     try {
       const exchange = {
@@ -165,7 +154,7 @@ export class HttpRouter {
         managers: delegated(managers, principal, request.from),
         parameters,
         signal: AbortSignal.any([request.signal, late.signal]),
-        mayReadLog: (topic: string) => admission.mayReadLog(principal, topic),
+        mayReadLog: (topic: string) => admission.access.mayReadLog(principal, topic),
         leftMs: () => Math.max(1, Math.floor(endMs - clock.monotonicMs())),
       };
       const answer = route.costly

@@ -1,11 +1,12 @@
 /** A topic's messages as server-sent events, for browsers and everything that reads lines. */
 
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { toTrilogError } from "../../base/errors.ts";
 import { type Fetched, PartitionReader } from "../client/partition_reader.ts";
 import { PartitionReads } from "../client/partition_reads.ts";
 import { recordFields } from "./consuming.ts";
-import { type Exchange, type Queue, type Route, topicOf } from "./exchange.ts";
+import { type Exchange, type Queue, topicOf } from "./exchange.ts";
 import type { HttpAnswer } from "./message.ts";
+import { invalidParameter } from "./parameters.ts";
 
 /** A broker that has nothing new answers after this time; then the connection shows a sign of life. */
 const QUIET_MS = 10_000;
@@ -14,20 +15,11 @@ const PART_BYTES = 256 * 1024;
 /** Offsets of the next messages, by partition: the id of an event, with which a browser comes back. */
 type Positions = Map<number, number>;
 
-export function streamRoute(queue: Queue): Route {
-  return {
-    method: "GET",
-    path: "/topics/{topic}/stream",
-    run: (exchange) => stream(queue, exchange),
-  };
-}
-
-async function stream(queue: Queue, exchange: Exchange): Promise<HttpAnswer> {
+export async function stream(queue: Queue, exchange: Exchange): Promise<HttpAnswer> {
   const topic = topicOf(exchange);
   const from = exchange.parameters.optionalText("from") ?? "latest";
   if (from !== "earliest" && from !== "latest") {
-    const state = "earliest or latest is needed";
-    throw new TrilogError("invalid_argument", `Cannot use parameter from: ${state}`);
+    throw invalidParameter("from", "earliest or latest is needed");
   }
   const known = positionsIn(String(exchange.headers["last-event-id"] ?? ""));
   const { partitions } = await queue.topic(topic);
@@ -53,14 +45,9 @@ async function* events(
   positions: Positions,
   signal: AbortSignal,
 ): AsyncGenerator<string, void, void> {
-  const options = {
-    onBehind: "earliest",
-    maxWaitMs: QUIET_MS,
-    maxBytes: PART_BYTES,
-    signal,
-  } as const;
+  const options = { maxWaitMs: QUIET_MS, maxBytes: PART_BYTES, signal };
   const readers = [...positions].map(([partition, from]) =>
-    new PartitionReader(queue, topic, partition, { ...options, from })
+    new PartitionReader(queue, topic, partition, { ...options, from, onBehind: "earliest" })
   );
   const next = async (reader: PartitionReader) => ({ reader, fetched: await reader.next() });
   const underWay = new Map(readers.map((reader) => [reader, next(reader)]));
@@ -89,9 +76,6 @@ function eventsOf({ partition, records }: Fetched, positions: Positions): string
 }
 
 function positionsIn(id: string): Positions {
-  return new Map(
-    [...id.matchAll(/(\d{1,9}):(\d{1,15})/g)].map(([, partition, offset]) =>
-      [Number(partition), Number(offset)] as const
-    ),
-  );
+  const pairs = [...id.matchAll(/(\d{1,9}):(\d{1,15})/g)];
+  return new Map(pairs.map(([, partition, offset]) => [Number(partition), Number(offset)]));
 }

@@ -9,12 +9,13 @@ import { type AddressInfo, connect, type Server as Listener, type Socket } from 
 import type { Duplex } from "node:stream";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { formatAddress } from "../../consensus/net/address.ts";
+import type { Certificate } from "../../consensus/net/tls.ts";
 import { boundHandshakes } from "../../consensus/net/tls_handshakes.ts";
 import { type Closable, Connections } from "./connections.ts";
-import { failure, type HttpAnswer, type HttpRequest } from "./message.ts";
+import { failure, type HttpAnswer, type HttpRequest, unreadable } from "./message.ts";
 
 /** How often connections are checked for requests that take too long to arrive. */
 const CHECK_MS = 500;
@@ -25,11 +26,6 @@ const WATCH_MS = 2_000;
 const MOST_PIECES = 32 * 1024;
 const PIECE_BYTES = 200;
 
-export interface HttpCertificate {
-  readonly cert: string;
-  readonly key: string;
-}
-
 /** Where it listens. */
 interface Place {
   readonly host: string;
@@ -39,7 +35,7 @@ interface Place {
 
 export interface HttpServerOptions {
   /** PEM texts: HTTPS is served, and nothing else. */
-  readonly certificate?: HttpCertificate | undefined;
+  readonly certificate?: Certificate | undefined;
   readonly clock: Clock;
   /** Answers a request; must not reject. */
   readonly handle: (request: HttpRequest) => Promise<HttpAnswer>;
@@ -69,7 +65,7 @@ export class HttpServer {
   /** Answers without an end: each ends when it is aborted. */
   private readonly streams = new Set<AbortController>();
 
-  private certificate: HttpCertificate | null;
+  private certificate: Certificate | null;
   private server: Server;
   /** That was bound first: it is bound again where the server has lost it. */
   private port = 0;
@@ -122,7 +118,7 @@ export class HttpServer {
   }
 
   /** Uses another certificate for new connections. */
-  renew(certificate: HttpCertificate): void {
+  renew(certificate: Certificate): void {
     this.certificate = certificate;
     if (this.server instanceof SecureServer) this.server.setSecureContext({ ...certificate });
   }
@@ -204,8 +200,8 @@ export class HttpServer {
 
   /** Address really bound. */
   get address(): string {
-    const { address, port, family } = this.server.address() as AddressInfo;
-    return family === "IPv6" ? `[${address}]:${port}` : `${address}:${port}`;
+    const { address: hostname, port } = this.server.address() as AddressInfo;
+    return formatAddress({ hostname, port });
   }
 
   /** Takes no more requests; those under way are answered unless that takes longer than asked. */
@@ -239,7 +235,7 @@ export class HttpServer {
     const hold = (bytes: number) => {
       held += bytes;
       this.bodiesBytes += bytes;
-      if (this.bodiesBytes > limits.httpBodiesBytes) throw tooMuchAtOnce();
+      return this.bodiesBytes <= limits.httpBodiesBytes;
     };
     const body = bodyOf(request, hold);
     // Rejections are answered in turn; until then the promise needs a handler.
@@ -315,15 +311,9 @@ export class HttpServer {
   }
 }
 
-function requestOf(
-  request: IncomingMessage,
-  body: Uint8Array,
-  signal: AbortSignal,
-): HttpRequest {
+function requestOf(request: IncomingMessage, body: Uint8Array, signal: AbortSignal): HttpRequest {
   const hosts = request.headersDistinct.host ?? [];
-  if (hosts.length > 1) {
-    throw new TrilogError("malformed", "Cannot read request: it has more than one Host");
-  }
+  if (hosts.length > 1) throw unreadable("it has more than one Host");
   // A proxy may ask for a whole address, whose host then counts (RFC 9112, section 3.2.2).
   const [, authority = hosts[0], target] = /^(?:https?:\/\/([^/?]*))?(.*)$/is.exec(
     request.url ?? "",
@@ -344,51 +334,34 @@ function requestOf(
 
 /**
  * Rejects with what makes the request fail: its body is too large, or did not come whole. The rest
- * stays unread then (an iteration would end the connection before there is an answer).
+ * stays unread then (an iteration would end the connection before there is an answer). `hold` counts
+ * bytes, and says whether there is room for them.
  */
-function bodyOf(request: IncomingMessage, hold: (bytes: number) => void): Promise<Uint8Array> {
+function bodyOf(request: IncomingMessage, hold: (bytes: number) => boolean): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   return new Promise((resolve, reject) => {
-    const fail = (error: TrilogError) => {
+    const fail = (state: string, code?: ErrorCode) => {
       request.pause();
-      reject(error);
+      reject(unreadable(state, code));
     };
-    if (Number(request.headers["content-length"] ?? 0) > limits.httpBodyBytes) {
-      return fail(tooLarge());
-    }
+    const tooLarge = () =>
+      fail(`its body exceeds the limit of ${limits.httpBodyBytes} bytes`, "message_too_large");
+    if (Number(request.headers["content-length"] ?? 0) > limits.httpBodyBytes) return tooLarge();
     request.on("data", (chunk: Uint8Array) => {
       size += chunk.length;
-      if (size > limits.httpBodyBytes) return fail(tooLarge());
-      if (chunks.length === MOST_PIECES) return fail(inPieces());
-      try {
-        hold(PIECE_BYTES + chunk.length);
-        chunks.push(chunk);
-      } catch (thrown) {
-        fail(toTrilogError(thrown));
+      if (size > limits.httpBodyBytes) return tooLarge();
+      if (chunks.length === MOST_PIECES) {
+        return fail(`its body comes in more than ${MOST_PIECES} pieces`);
       }
+      if (hold(PIECE_BYTES + chunk.length)) chunks.push(chunk);
+      else fail("too many others are being read", "overloaded");
     });
     request.on("end", () => resolve(chunks.length === 1 ? chunks[0] : concatBytes(chunks)));
-    const broken = () => reject(new TrilogError("cancelled", "Cannot read request: it broke off"));
+    const broken = () => reject(unreadable("it broke off", "cancelled"));
     request.on("error", broken);
     request.on("close", broken);
   });
-}
-
-function tooLarge(): TrilogError {
-  return new TrilogError(
-    "message_too_large",
-    `Cannot read request: its body exceeds the limit of ${limits.httpBodyBytes} bytes`,
-  );
-}
-
-function inPieces(): TrilogError {
-  const state = `its body comes in more than ${MOST_PIECES} pieces`;
-  return new TrilogError("malformed", `Cannot read request: ${state}`);
-}
-
-function tooMuchAtOnce(): TrilogError {
-  return new TrilogError("overloaded", "Cannot read request: too many others are being read");
 }
 
 /** By the parser's code. */
@@ -402,13 +375,10 @@ const REFUSALS: Readonly<Record<string, readonly [status: string, state: string]
 
 /** Bytes that are no HTTP, headers without end, or a request that dribbles. */
 function refuseBytes(error: Error & { code?: string }, socket: Socket): void {
-  if (!socket.writable || error.code === "ECONNRESET") {
-    socket.destroy();
-    return;
-  }
+  if (!socket.writable || error.code === "ECONNRESET") return void socket.destroy();
   const [status, state] = REFUSALS[error.code ?? ""] ??
     ["400 Bad Request", "its bytes are not HTTP/1.1"];
-  const { body } = failure(new TrilogError("malformed", `Cannot read request: ${state}`));
+  const { body } = failure(unreadable(state));
   socket.end(
     `HTTP/1.1 ${status}\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n` +
       `Connection: close\r\n\r\n${body}`,

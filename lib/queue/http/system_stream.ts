@@ -15,7 +15,7 @@ import type { HttpServer } from "./system_server.ts";
 
 const CHUNK_BYTES = 16 * 1024;
 
-export class AcceptedStream extends Duplex {
+class AcceptedStream extends Duplex {
   readonly remoteAddress: string;
   readonly remotePort: number;
 
@@ -30,10 +30,7 @@ export class AcceptedStream extends Duplex {
   }
 
   override _read(): void {
-    this.receive().then(
-      (bytes) => this.push(bytes),
-      () => this.destroy(),
-    );
+    this.receive().then((bytes) => this.push(bytes), () => this.destroy());
   }
 
   override _write(bytes: Uint8Array, _: string, done: (error?: Error) => void): void {

@@ -15,10 +15,10 @@ import {
   type WorkRequest,
 } from "../protocol/mod.ts";
 import { recordFields } from "./consuming.ts";
-import { type Exchange, type Queue, type Route, topicOf } from "./exchange.ts";
-import { type JsonFields, success } from "./message.ts";
+import { type Exchange, type Queue, topicOf } from "./exchange.ts";
+import { type HttpAnswer, type JsonFields, success } from "./message.ts";
+import { invalidParameter } from "./parameters.ts";
 
-const GROUP = "/topics/{topic}/groups/{group}";
 /** Jobs that one request may take. */
 const MOST_JOBS = 100;
 const ROOM_BYTES = 1024 * 1024;
@@ -29,75 +29,67 @@ const LEAST_WAIT_MS = 500;
 
 type Work = Pick<WorkRequest, "worker" | "results" | "turn" | "room" | "held" | "maxWaitMs">;
 
-/** One delivery of a job, as a client names it. */
-type NamedJob = Delivery & { readonly worker: string };
+export function workHandlers(queue: Queue) {
+  const ending = (outcome: Outcome) => (exchange: Exchange) => end(queue, exchange, outcome);
+  return {
+    "POST /topics/{topic}/groups/{group}/take": (exchange: Exchange) => take(queue, exchange),
+    "POST /topics/{topic}/groups/{group}/renew": (exchange: Exchange) => renew(queue, exchange),
+    "POST /topics/{topic}/groups/{group}/done": ending("done"),
+    "POST /topics/{topic}/groups/{group}/retry": ending("retry"),
+    "POST /topics/{topic}/groups/{group}/release": ending("release"),
+    "POST /topics/{topic}/groups/{group}/reject": ending("reject"),
+  };
+}
 
-export class Working {
-  constructor(private readonly queue: Queue) {}
+async function take(queue: Queue, exchange: Exchange): Promise<HttpAnswer> {
+  const { parameters, leftMs } = exchange;
+  const room = Math.min(MOST_JOBS, parameters.optionalWhole("max") ?? 1);
+  const waitMs = Math.max(LEAST_WAIT_MS, (parameters.optionalWhole("wait_seconds") ?? 0) * 1_000);
+  const maxWaitMs = Math.max(0, Math.min(waitMs, leftMs() - MARGIN_MS));
+  // Each call is a worker of its own, whose lease ends by itself.
+  const worker = queue.newRequestId();
+  const request = { worker, results: [], turn: 1, room, held: null, maxWaitMs };
+  const { jobs, leaseMs } = await ask(queue, exchange, request);
+  return success({
+    jobs: jobs.map((job) => fieldsOf(job, worker)),
+    lease_seconds: leaseMs / 1_000,
+  });
+}
 
-  routes(): Route[] {
-    const ending = (outcome: Outcome): Route => ({
-      method: "POST",
-      path: `${GROUP}/${outcome}`,
-      run: (exchange) => this.end(exchange, outcome),
-    });
-    return [
-      { method: "POST", path: `${GROUP}/take`, run: (exchange) => this.take(exchange) },
-      { method: "POST", path: `${GROUP}/renew`, run: (exchange) => this.renew(exchange) },
-      ...(["done", "retry", "release", "reject"] as const).map(ending),
-    ];
-  }
+async function end(queue: Queue, exchange: Exchange, outcome: Outcome): Promise<HttpAnswer> {
+  const { worker, ...delivery } = namedJob(exchange);
+  const seconds = exchange.parameters.optionalWhole("pause_seconds");
+  const pauseMs = seconds === null ? null : seconds * 1_000;
+  const results = [{ ...delivery, outcome, pauseMs }];
+  // With its last job the worker is gone.
+  await ask(queue, exchange, { worker, results, turn: 0, room: 0, held: [], maxWaitMs: 0 });
+  return success({});
+}
 
-  private async take(exchange: Exchange) {
-    const { parameters, leftMs } = exchange;
-    const room = Math.min(MOST_JOBS, parameters.optionalWhole("max") ?? 1);
-    const waitMs = Math.max(LEAST_WAIT_MS, (parameters.optionalWhole("wait_seconds") ?? 0) * 1_000);
-    const maxWaitMs = Math.max(0, Math.min(waitMs, leftMs() - MARGIN_MS));
-    // Each call is a worker of its own, whose lease ends by itself.
-    const worker = this.queue.newRequestId();
-    const request = { worker, results: [], turn: 1, room, held: null, maxWaitMs };
-    const { jobs, leaseMs } = await this.ask(exchange, request);
-    return success({
-      jobs: jobs.map((job) => fieldsOf(job, worker)),
-      lease_seconds: leaseMs / 1_000,
-    });
-  }
+async function renew(queue: Queue, exchange: Exchange): Promise<HttpAnswer> {
+  const { worker, ...delivery } = namedJob(exchange);
+  const request = { worker, results: [], turn: 0, room: 0, held: [delivery], maxWaitMs: 0 };
+  const { lost, leaseMs } = await ask(queue, exchange, request);
+  if (lost.length === 0) return success({ lease_seconds: leaseMs / 1_000 });
+  const state = "its lease was over, and another worker may have it";
+  throw new TrilogError("fenced", `Cannot renew the lease of job: ${state}`);
+}
 
-  private async end(exchange: Exchange, outcome: Outcome) {
-    const { worker, ...delivery } = namedJob(exchange);
-    const seconds = exchange.parameters.optionalWhole("pause_seconds");
-    const pauseMs = seconds === null ? null : seconds * 1_000;
-    const results = [{ ...delivery, outcome, pauseMs }];
-    // With its last job the worker is gone.
-    await this.ask(exchange, { worker, results, turn: 0, room: 0, held: [], maxWaitMs: 0 });
-    return success({});
-  }
-
-  private async renew(exchange: Exchange) {
-    const { worker, ...delivery } = namedJob(exchange);
-    const request = { worker, results: [], turn: 0, room: 0, held: [delivery], maxWaitMs: 0 };
-    const { lost, leaseMs } = await this.ask(exchange, request);
-    if (lost.length === 0) return success({ lease_seconds: leaseMs / 1_000 });
-    const state = "its lease was over, and another worker may have it";
-    throw new TrilogError("fenced", `Cannot renew the lease of job: ${state}`);
-  }
-
-  private async ask(exchange: Exchange, work: Work): Promise<WorkAnswer> {
-    const group = exchange.parameters.text("group");
-    const topics = [topicOf(exchange)];
-    const request = {
-      ...work,
-      group,
-      client: "http",
-      topics,
-      places: null,
-      fromEnd: false,
-      settings: UNCHANGED_SETTINGS,
-      roomBytes: ROOM_BYTES,
-    };
-    const bounds = { deadlineMs: exchange.leftMs(), signal: exchange.signal };
-    return await askHome(this.queue, homeOf(group), workMethod, request, bounds, topics);
-  }
+function ask(queue: Queue, exchange: Exchange, work: Work): Promise<WorkAnswer> {
+  const group = exchange.parameters.text("group");
+  const topics = [topicOf(exchange)];
+  const request = {
+    ...work,
+    group,
+    client: "http",
+    topics,
+    places: null,
+    fromEnd: false,
+    settings: UNCHANGED_SETTINGS,
+    roomBytes: ROOM_BYTES,
+  };
+  const bounds = { deadlineMs: exchange.leftMs(), signal: exchange.signal };
+  return askHome(queue, homeOf(group), workMethod, request, bounds, topics);
 }
 
 function fieldsOf(job: WorkJob, worker: string): JsonFields {
@@ -106,12 +98,12 @@ function fieldsOf(job: WorkJob, worker: string): JsonFields {
   return { job: name, partition, attempt, ...recordFields(job) };
 }
 
-function namedJob({ parameters }: Exchange): NamedJob {
+/** One delivery of a job, as a client names it. */
+function namedJob({ parameters }: Exchange): Delivery & { readonly worker: string } {
   const [, worker, ...numbers] = /^([!-~]{1,200})\.(\d{1,15})\.(\d{1,15})\.(\d{1,15})$/
     .exec(parameters.text("job")) ?? [];
   if (worker === undefined) {
-    const state = "expected the field job of an answer to take";
-    throw new TrilogError("invalid_argument", `Cannot use parameter job: ${state}`);
+    throw invalidParameter("job", "expected the field job of an answer to take");
   }
   const [lane, offset, delivery] = numbers.map(Number);
   return { worker, lane, offset, delivery };

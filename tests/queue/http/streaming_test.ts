@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import type { Exchange, Queue } from "../../../lib/queue/http/exchange.ts";
 import { Parameters } from "../../../lib/queue/http/parameters.ts";
-import { streamRoute } from "../../../lib/queue/http/streaming.ts";
+import { stream } from "../../../lib/queue/http/streaming.ts";
 import { FakeProcess, World } from "../client/consumer_world.ts";
 
 Deno.test("a stream gives a topic's messages, and goes on behind the last event that a browser names", async () => {
@@ -20,7 +20,7 @@ Deno.test("a stream gives a topic's messages, and goes on behind the last event 
       signal: new AbortController().signal,
       leftMs: () => 1_000,
     } as unknown as Exchange;
-    const { parts } = await world.settle(streamRoute(queue).run(exchange));
+    const { parts } = await world.settle(stream(queue, exchange));
     const events = parts![Symbol.asyncIterator]();
     return async () => (await world.settle(events.next())).value as string;
   };
