@@ -214,6 +214,20 @@ export function writeBatchHeader(
   view.setUint32(field.crc, crc32c(batch, CHECKED_FROM));
 }
 
+/** Gives a finished batch another producer and sequence, in place. */
+export function renumberBatch(
+  batch: Uint8Array,
+  producerId: number,
+  baseSequence: number,
+  producerEpoch = 0,
+): void {
+  const view = viewOf(batch);
+  writeInt64(view, field.producerId, producerId);
+  view.setInt16(field.producerEpoch, producerEpoch);
+  view.setInt32(field.baseSequence, baseSequence);
+  view.setUint32(field.crc, crc32c(batch, CHECKED_FROM));
+}
+
 /** Corrects, in place, the latest timestamp that a batch names. Only for bytes that are not shared. */
 export function correctMaxTimestamp(batch: Uint8Array, maxTimestampMs: number): void {
   const view = viewOf(batch);
@@ -243,4 +257,28 @@ export function patchBaseOffset(batch: Uint8Array, baseOffset: number, leaderEpo
   const view = viewOf(batch);
   writeInt64(view, field.baseOffset, baseOffset);
   view.setInt32(field.leaderEpoch, leaderEpoch);
+}
+
+/** The time of no message. */
+const NO_TIME = -1;
+const MOST_OFFSETS = 2 ** 31;
+
+/**
+ * A batch without records, as Kafka's brokers hand out where all messages of a batch are gone; it is never
+ * stored. Takes the offsets from `from` up to before `to`, or the last 2^31 of them: clients skip the rest.
+ */
+export function emptyBatch(from: number, to: number, leaderEpoch: number): Uint8Array {
+  const first = Math.max(from, to - MOST_OFFSETS);
+  const batch = new Uint8Array(BATCH_HEADER_BYTES);
+  writeBatchHeader(batch, {
+    compression: "none",
+    count: 0,
+    baseTimestampMs: NO_TIME,
+    maxTimestampMs: NO_TIME,
+    producerId: NO_PRODUCER,
+    producerEpoch: -1,
+    baseSequence: -1,
+  }, to - first);
+  patchBaseOffset(batch, first, leaderEpoch);
+  return batch;
 }

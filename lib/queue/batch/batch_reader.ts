@@ -91,11 +91,8 @@ export function recordsAsStored(batch: Uint8Array): Generator<StoredRecord, void
   return recordsIn(openRecords(batch, header), header, storedHeaders);
 }
 
-/** A record as it is stored; all parts are views. */
-export interface StoredRecord extends Omit<BatchRecord, "headers"> {
-  /** Their number and the headers; empty where there are none. */
-  readonly headers: Uint8Array;
-}
+/** A record as it is stored, in views. `headers`: their number and the headers; empty for none. */
+export type StoredRecord = RecordWith<Uint8Array>;
 
 /**
  * The records of a compressed batch, of which `records` are the bytes that were compressed. Checks

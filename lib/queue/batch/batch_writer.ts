@@ -1,19 +1,11 @@
 /** Encodes messages into record batches (`batch_header.ts` draws the format), built for speed. */
 
 import { assert } from "../../base/assert.ts";
-import { utf8, viewOf } from "../../base/bytes.ts";
+import { utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import {
-  BATCH_HEADER_BYTES,
-  CHECKED_FROM,
-  field,
-  NO_PRODUCER,
-  writeBatchHeader,
-  writeInt64,
-} from "./batch_header.ts";
+import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from "./batch_header.ts";
 import { compress, type Compression } from "./compression.ts";
-import { crc32c } from "./crc32c.ts";
 import { varintSize, varlongSize, writeVarint, writeVarlong } from "./varint.ts";
 
 /** A named value beside a message's key and value. */
@@ -137,8 +129,10 @@ export class BatchBuilder {
     let compression = options.compression ?? "none";
     if (compression !== "none") {
       const packed = compress(compression, this.bytes.subarray(BATCH_HEADER_BYTES, this.end));
-      if (BATCH_HEADER_BYTES + packed.length < this.end) this.replaceRecords(packed);
-      else compression = "none";
+      if (BATCH_HEADER_BYTES + packed.length < this.end) {
+        this.bytes.set(packed, BATCH_HEADER_BYTES);
+        this.end = BATCH_HEADER_BYTES + packed.length;
+      } else compression = "none";
     }
     const batch = this.bytes.subarray(0, this.end);
     writeBatchHeader(batch, {
@@ -152,11 +146,6 @@ export class BatchBuilder {
       isTransactional: options.isTransactional ?? false,
     }, options.offsets);
     return batch;
-  }
-
-  private replaceRecords(packed: Uint8Array): void {
-    this.bytes.set(packed, BATCH_HEADER_BYTES);
-    this.end = BATCH_HEADER_BYTES + packed.length;
   }
 
   /** Makes room for a record whose body has `bodyBytes`; throws where the batch is full. */
@@ -197,20 +186,6 @@ export function headersSize(headers: readonly RecordHeader[]): number {
   if (headers.length === 0) return 0;
   const one = ({ key, value }: RecordHeader) => sizeOf(utf8(key)) + sizeOf(value);
   return headers.reduce((sum, header) => sum + one(header), varintSize(headers.length));
-}
-
-/** Gives a finished batch another producer and sequence, in place. */
-export function renumberBatch(
-  batch: Uint8Array,
-  producerId: number,
-  baseSequence: number,
-  producerEpoch = 0,
-): void {
-  const view = viewOf(batch);
-  writeInt64(view, field.producerId, producerId);
-  view.setInt16(field.producerEpoch, producerEpoch);
-  view.setInt32(field.baseSequence, baseSequence);
-  view.setUint32(field.crc, crc32c(batch, CHECKED_FROM));
 }
 
 /** Bytes of a length and the bytes behind it; null has the length -1. */

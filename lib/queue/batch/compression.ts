@@ -77,9 +77,6 @@ export function decompress(
   }
 }
 
-/** Compressions that can be undone a part at a time. */
-export type PartwiseCompression = "gzip" | "zstd";
-
 /** Bytes that are unpacked in one turn of the event loop. */
 const PART_BYTES = 128 * 1024;
 
@@ -88,7 +85,7 @@ const PART_BYTES = 128 * 1024;
  * `pause` ends it. The runtime's functions with a callback would unpack all in one turn.
  */
 export async function decompressInParts(
-  compression: PartwiseCompression,
+  compression: "gzip" | "zstd",
   bytes: Uint8Array,
   maxBytes: number,
   pause: () => Promise<void>,
@@ -140,11 +137,7 @@ function requireZstd(): void {
 function whole(result: unknown, input: Uint8Array): Uint8Array {
   // The types of the runtime lack what `info` adds.
   const { buffer, engine } = result as { buffer: Uint8Array; engine: { bytesWritten: number } };
-  if (engine.bytesWritten === input.length) return plain(buffer);
-  throw invalidBatch(BYTES_FOLLOW);
-}
-
-/** The runtime's buffers cut and compare otherwise than the arrays that all else here uses. */
-function plain(buffer: Uint8Array): Uint8Array {
+  if (engine.bytesWritten !== input.length) throw invalidBatch(BYTES_FOLLOW);
+  // The runtime's buffers slice and compare otherwise than the arrays that all else here uses.
   return new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength);
 }

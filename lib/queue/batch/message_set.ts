@@ -38,10 +38,12 @@ export function isMessageSet(records: Uint8Array): boolean {
  */
 export function batchOfMessageSet(set: Uint8Array, timeMs: number): Uint8Array {
   const builder = new BatchBuilder(set.length);
+  const add = ({ key, value, timestampMs }: OldMessage) =>
+    builder.add(key, value, timestampMs ?? timeMs);
   let compression: Compression = "none";
   let unpacked = 0;
   for (const message of messagesOf(set)) {
-    if (message.compression === "none") add(builder, message, timeMs);
+    if (message.compression === "none") add(message);
     else {
       // Each costs as much time as a kilobyte of others. Kafka refuses a second one as well.
       if (unpacked++ > 0) throw invalidBatch("it holds several compressed messages");
@@ -50,7 +52,7 @@ export function batchOfMessageSet(set: Uint8Array, timeMs: number): Uint8Array {
       const inner = decompress(message.compression, message.value, limits.batchBytes);
       for (const one of messagesOf(inner)) {
         if (one.compression !== "none") throw invalidBatch("it is compressed more than once");
-        add(builder, one, timeMs);
+        add(one);
       }
     }
   }
@@ -63,10 +65,6 @@ interface OldMessage {
   readonly timestampMs: number | null;
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
-}
-
-function add(builder: BatchBuilder, message: OldMessage, timeMs: number): void {
-  builder.add(message.key, message.value, message.timestampMs ?? timeMs);
 }
 
 function* messagesOf(set: Uint8Array): Generator<OldMessage, void, undefined> {

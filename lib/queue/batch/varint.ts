@@ -60,12 +60,8 @@ export function writeVarlong(bytes: Uint8Array, at: number, value: number): numb
 
 /** Reads records front to back; whatever lies beyond `end` or is no number is `invalid_batch`. */
 export class VarintReader {
-  /** Position of the next byte. */
-  at: number;
-
-  constructor(readonly bytes: Uint8Array, at: number, readonly end: number) {
-    this.at = at;
-  }
+  /** `at`: position of the next byte. */
+  constructor(readonly bytes: Uint8Array, public at: number, readonly end: number) {}
 
   /** The next byte as an unsigned number. */
   byte(): number {

@@ -9,13 +9,13 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { TurnBudget } from "../../base/turn_budget.ts";
 import {
+  emptyBatch,
   isTransactional,
   makePlain,
   patchBaseOffset,
   readBatchHeader,
 } from "../batch/batch_header.ts";
 import { endOffsetOf, mostRecordBytes, recordsAsStored } from "../batch/batch_reader.ts";
-import { emptyBatch } from "../batch/empty_batch.ts";
 import { batchIn } from "../partition/commands.ts";
 import type { PartitionMachine } from "../partition/machine.ts";
 import type { Location } from "../partition/offset_index.ts";

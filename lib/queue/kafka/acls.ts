@@ -11,7 +11,7 @@ import type { Handlers, KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
-import { forParts, Stretch } from "./parts.ts";
+import { forParts } from "./parts.ts";
 import { asOfCluster } from "./scram_users.ts";
 
 const ANY = 1;
@@ -33,12 +33,6 @@ type Entry = Omit<KafkaRequest<"CreateAcls">["creations"][number], "resourcePatt
   readonly patternType: number;
 };
 
-interface Known {
-  readonly user: string;
-  readonly grant: Grant;
-  readonly entry: Entry;
-}
-
 type Filter = KafkaRequest<"DescribeAcls">;
 
 function entryOf(user: string, { right, topics }: Grant): Entry {
@@ -55,7 +49,9 @@ function entryOf(user: string, { right, topics }: Grant): Entry {
 }
 
 /** The rights of all users. Throws where there are no users: every client may do all then. */
-async function knownTo({ managers }: KafkaPeer): Promise<Known[]> {
+async function knownTo(
+  { managers }: KafkaPeer,
+): Promise<{ user: string; grant: Grant; entry: Entry }[]> {
   const request = { consistency: "linearizable" } as const;
   const { users } = await managers.request(listUsersMethod, request, CHANGE_MS);
   if (users.length === 0) {
@@ -90,10 +86,8 @@ function isNamed(
 /** The right that an entry asks for; null where it follows from others. Throws what cannot be had. */
 function grantOf(entry: Entry): Grant | null {
   const { resourceType, resourceName, patternType, operation } = entry;
-  const refuse = (state: string) => {
-    const message = `Cannot add to access control list: ${state}`;
-    return new KafkaRefusal(kafkaError.invalidRequest, message);
-  };
+  const refuse = (state: string) =>
+    new KafkaRefusal(kafkaError.invalidRequest, `Cannot add to access control list: ${state}`);
   if (!entry.principal.startsWith(USER) || entry.principal === `${USER}*`) {
     throw refuse("rights are for one user each");
   }
@@ -116,9 +110,7 @@ function grantOf(entry: Entry): Grant | null {
   return { right, topics: patternType === Pattern.prefixed ? `${resourceName}*` : resourceName };
 }
 
-export function aclHandlers(
-  { newRequestId, clock }: Pick<KafkaHost, "newRequestId" | "clock">,
-): Pick<Handlers, "DescribeAcls" | "CreateAcls" | "DeleteAcls"> {
+export function aclHandlers({ newRequestId, clock }: KafkaHost): Handlers {
   const change = async ({ managers }: KafkaPeer, user: string, grant: Grant, granted: boolean) => {
     const request = { requestId: newRequestId(), user, grant, granted };
     await managers.request(grantMethod, request, CHANGE_MS);
@@ -127,15 +119,12 @@ export function aclHandlers(
     async DescribeAcls(filter, { peer }) {
       const [outcome, known] = await resultOf(() => knownTo(peer), []);
       const found = known.map(({ entry }) => entry).filter((entry) => isMeant(filter, entry));
-      const byResource = Map.groupBy(
-        found,
-        ({ patternType, resourceName }) => `${patternType} ${resourceName}`,
-      );
+      const byResource = Map.groupBy(found, (one) => `${one.patternType} ${one.resourceName}`);
       const resources = [...byResource.values()].map((acls) => ({ ...acls[0], acls }));
       return { ...asOfCluster(outcome), resources };
     },
-    async CreateAcls({ creations }, { peer }) {
-      const results = await forParts(new Stretch(clock), creations, async (creation) => {
+    CreateAcls: async ({ creations }, { peer }) => ({
+      results: await forParts(clock, creations, async (creation) => {
         const outcome = await outcomeOf(async () => {
           await knownTo(peer);
           const grant = grantOf({ ...creation, patternType: creation.resourcePatternType });
@@ -143,24 +132,18 @@ export function aclHandlers(
           if (grant !== null) await change(peer, user, grant, true);
         });
         return asOfCluster(outcome);
-      });
-      return { results };
-    },
-    async DeleteAcls({ filters }, { peer }) {
-      const filterResults = await forParts(new Stretch(clock), filters, async (filter) => {
+      }),
+    }),
+    DeleteAcls: async ({ filters }, { peer }) => ({
+      filterResults: await forParts(clock, filters, async (filter) => {
         const [outcome, known] = await resultOf(() => knownTo(peer), []);
         const matching = known.filter(({ entry }) => isMeant(filter, entry));
-        const matchingAcls = await forParts(
-          new Stretch(clock),
-          matching,
-          async ({ user, grant, entry }) => ({
-            ...entry,
-            ...asOfCluster(await outcomeOf(() => change(peer, user, grant, false))),
-          }),
-        );
+        const matchingAcls = await forParts(clock, matching, async ({ user, grant, entry }) => ({
+          ...entry,
+          ...asOfCluster(await outcomeOf(() => change(peer, user, grant, false))),
+        }));
         return { ...asOfCluster(outcome), matchingAcls };
-      });
-      return { filterResults };
-    },
+      }),
+    }),
   };
 }

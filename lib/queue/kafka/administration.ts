@@ -4,10 +4,9 @@ import { TrilogError } from "../../base/errors.ts";
 import { deleteBefore } from "../broker/retention.ts";
 import { alterTopicMethod, deleteTopicMethod, type TopicMetadata } from "../protocol/mod.ts";
 import type { ClusterView } from "./cluster_view.ts";
-import { type Handler, type Handlers, type RequestContext, requireRight } from "./dispatcher.ts";
+import { type Handler, type Handlers, requireRight } from "./dispatcher.ts";
 import { kafkaError } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
-import type { KafkaRequest } from "./messages/mod.ts";
 import { CHANGE_MS, type Outcome, outcomesOf, resultOf } from "./outcomes.ts";
 import { forPartitions } from "./parts.ts";
 import { partitionFor } from "./producing.ts";
@@ -72,31 +71,20 @@ export function administrationHandlers(host: KafkaHost, view: ClusterView): Hand
       };
       return { results: await outcomesOf(clock, topics, change) };
     },
-    async DeleteRecords({ topics }, context) {
-      const remove = (point: DeletionPoint, { name }: { readonly name: string }) =>
-        deleteRecords(host, context, name, point);
-      return { topics: await forPartitions(clock, topics, remove) };
-    },
+    DeleteRecords: async ({ topics }, context) => ({
+      topics: await forPartitions(clock, topics, async ({ partitionIndex, offset }, { name }) => {
+        const [{ errorCode }, lowWatermark] = await resultOf(() => {
+          const partition = partitionFor(host, context, "admin", name, partitionIndex);
+          return deleteBefore(partition, offset === END ? partition.machine.endOffset : offset);
+        }, -1);
+        const act = `delete messages of ${name}/${partitionIndex}`;
+        if (errorCode === kafkaError.none) {
+          await context.peer.note(`${act} before offset ${lowWatermark}`, "done");
+        } else if (errorCode === kafkaError.topicAuthorizationFailed) {
+          await context.peer.note(act, "not_authorized");
+        }
+        return { partitionIndex, lowWatermark, errorCode };
+      }),
+    }),
   };
-}
-
-type DeletionPoint = KafkaRequest<"DeleteRecords">["topics"][number]["partitions"][number];
-
-async function deleteRecords(
-  host: KafkaHost,
-  context: RequestContext,
-  topic: string,
-  { partitionIndex, offset }: DeletionPoint,
-) {
-  const [{ errorCode }, lowWatermark] = await resultOf(() => {
-    const partition = partitionFor(host, context, "admin", topic, partitionIndex);
-    return deleteBefore(partition, offset === END ? partition.machine.endOffset : offset);
-  }, -1);
-  const act = `delete messages of ${topic}/${partitionIndex}`;
-  if (errorCode === kafkaError.none) {
-    await context.peer.note(`${act} before offset ${lowWatermark}`, "done");
-  } else if (errorCode === kafkaError.topicAuthorizationFailed) {
-    await context.peer.note(act, "not_authorized");
-  }
-  return { partitionIndex, lowWatermark, errorCode };
 }

@@ -1,6 +1,6 @@
 /** PURE. An api of Kafka's protocol: its number, its versions, its request and its response. */
 
-import { type Fields, type GivenOf, type ReadOf, struct, type Type } from "./schema.ts";
+import { type Fields, struct, type Type } from "./schema.ts";
 
 export interface Api<Request extends Type<unknown, never>, Response extends Type<unknown, never>> {
   readonly key: number;
@@ -28,9 +28,3 @@ export function api<Request extends Fields, Response extends Fields>(
 ): Api<Struct<Request>, Struct<Response>> {
   return { ...rest, request: struct(request), response: struct(response) };
 }
-
-/** A request as it was read. */
-export type RequestOf<A> = A extends { readonly request: infer Request } ? ReadOf<Request> : never;
-/** A response as it is given. */
-export type ResponseOf<A> = A extends { readonly response: infer Response } ? GivenOf<Response>
-  : never;

@@ -4,14 +4,6 @@ import { limits } from "../../base/limits.ts";
 import type { DescribedSetting } from "./configs.ts";
 import { SettingType, topicSettings } from "./topic_settings.ts";
 
-/** What differs between brokers. */
-export interface BrokerFacts {
-  readonly nodeId: number;
-  readonly address: string;
-  readonly rack: string | null;
-  readonly makesTopics: boolean;
-}
-
 const { flag, text, int, long, list } = SettingType;
 type Row = readonly [name: string, type: number, value: string, documentation: string];
 
@@ -21,8 +13,11 @@ function ofTopics(name: string, topicName: string): Row {
   return [name, type, byDefault, documentation];
 }
 
-export function describeBroker(facts: BrokerFacts): DescribedSetting[] {
-  const { nodeId, address, rack, makesTopics } = facts;
+export function describeBroker(
+  { nodeId, host, port, rack }: { nodeId: number; host: string; port: number; rack: string | null },
+  makesTopics: boolean,
+): DescribedSetting[] {
+  const address = `${host}:${port}`;
   const replicas = String(limits.partitionReplicas);
   const rows: readonly Row[] = [
     ["advertised.listeners", text, address, "Where clients and servers reach this broker."],

@@ -16,16 +16,13 @@ import {
   type PartitionMetadata,
   type TopicMetadata,
 } from "../protocol/mod.ts";
-import type { LivingNode } from "./groups/host.ts";
+import type { CoordinatorNode, LivingNode } from "./groups/host.ts";
 import type { KafkaHost } from "./host.ts";
 import { NO_UUID } from "./schema.ts";
 import { topicIdOf, type TopicIds } from "./topic_ids.ts";
 
 /** A broker with its number. */
-export interface KafkaNode {
-  readonly nodeId: number;
-  readonly host: string;
-  readonly port: number;
+export interface KafkaNode extends CoordinatorNode {
   readonly rack: string | null;
   readonly alive: boolean;
   readonly replicaId: string;
@@ -117,10 +114,7 @@ export class ClusterView implements TopicIds {
 
   async namesOf(ids: readonly string[]): Promise<ReadonlyMap<string, string>> {
     if (!ids.every((id) => this.names.has(id))) await this.read(null);
-    return new Map(ids.flatMap((id) => {
-      const name = this.names.get(id);
-      return name === undefined ? [] : [[id, name]];
-    }));
+    return new Map(ids.filter((id) => this.names.has(id)).map((id) => [id, this.names.get(id)!]));
   }
 
   async idsOf(names: readonly string[]): Promise<ReadonlyMap<string, string>> {

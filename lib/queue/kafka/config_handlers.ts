@@ -8,25 +8,24 @@ import { describeBroker } from "./broker_settings.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import {
   changedConfig,
-  changedList,
   ConfigSource,
   type DescribedSetting,
   describeSettings,
   differences,
   givenSettings,
-  isList,
   NO_CONFIG,
   type Setting,
   type TopicConfig,
   valueOf,
 } from "./configs.ts";
-import { type Handlers, type RequestContext, requireRight } from "./dispatcher.ts";
+import { type Handler, type Handlers, type RequestContext, requireRight } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
-import { forParts, Stretch } from "./parts.ts";
+import { forParts } from "./parts.ts";
 import { changeShareGroup, describeShareGroup } from "./share_settings.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
+import { listOf, settingOf, SettingType } from "./topic_settings.ts";
 
 /** Kinds of resources that have settings in Kafka. */
 export const ResourceType = { topic: 2, broker: 4, group: 32 } as const;
@@ -36,10 +35,6 @@ const ConfigOperation = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 interface Resource {
   readonly resourceType: number;
   readonly resourceName: string;
-}
-
-function isAllTakenBack(changes: readonly Setting[]): boolean {
-  return changes.every(({ value }) => value === null);
 }
 
 function requireTopic({ resourceType, resourceName }: Resource): void {
@@ -65,10 +60,9 @@ export function configHandlers(
     const { resourceType, resourceName: name } = resource;
     const outcome = await outcomeOf(async () => {
       // Tools take limits of replication back that they never set.
-      if (resource.resourceType === ResourceType.broker && isAllTakenBack(changesOf(NO_CONFIG))) {
-        return;
-      }
-      if (resource.resourceType === ResourceType.group) {
+      const isReset = () => changesOf(NO_CONFIG).every(({ value }) => value === null);
+      if (resourceType === ResourceType.broker && isReset()) return;
+      if (resourceType === ResourceType.group) {
         requireRight(context, "admin", "*");
         if (!validateOnly) await changeShareGroup(host, name, changesOf(NO_CONFIG));
         return;
@@ -83,7 +77,6 @@ export function configHandlers(
       const alone = () =>
         managers.request(alterTopicMethod, { ...request, partitions: null }, CHANGE_MS);
       const options = differences(present, wanted);
-      if (options.length === 0) return void await alone();
       const both = () => managers.request(configureTopicMethod, { ...request, options }, CHANGE_MS);
       await withOptions(`alter topic ${name}`, options, both, alone);
     });
@@ -91,62 +84,50 @@ export function configHandlers(
   };
   return {
     DescribeConfigs: describeHandler(host, view, configs),
-    async AlterConfigs({ resources, validateOnly }, context) {
-      const responses = await forParts(new Stretch(clock), resources, (resource) => {
+    AlterConfigs: async ({ resources, validateOnly }, context) => ({
+      responses: await forParts(clock, resources, (resource) => {
         // What is not named goes back to its default.
         const changes = (present: TopicConfig) => [
           ...[...givenSettings(present).keys()].map((name) => ({ name, value: null })),
           ...resource.configs,
         ];
         return alter(context, resource, changes, validateOnly);
-      });
-      return { responses };
-    },
-    async IncrementalAlterConfigs({ resources, validateOnly }, context) {
-      const responses = await forParts(new Stretch(clock), resources, (resource) => {
+      }),
+    }),
+    IncrementalAlterConfigs: async ({ resources, validateOnly }, context) => ({
+      responses: await forParts(clock, resources, (resource) => {
         const changes = (present: TopicConfig) =>
           resource.configs.map((change) => settingAfter(present, change));
         return alter(context, resource, changes, validateOnly);
-      });
-      return { responses };
-    },
+      }),
+    }),
   };
 }
 
 type Description = KafkaRequest<"DescribeConfigs">;
 
 function describeHandler(
-  { clock, makesTopics, queue }: KafkaHost,
+  host: KafkaHost,
   view: ClusterView,
   topicConfigs: TopicConfigs,
-): NonNullable<Handlers["DescribeConfigs"]> {
-  const settingsOf = async (
-    context: RequestContext,
-    resource: Resource,
-  ): Promise<DescribedSetting[]> => {
-    const { resourceType, resourceName } = resource;
+): Handler<"DescribeConfigs"> {
+  const settingsOf = async (context: RequestContext, { resourceType, resourceName }: Resource) => {
     if (resourceType === ResourceType.broker) {
       // "" are the defaults of all brokers that can be changed while they run: there are none.
       if (resourceName === "") return [];
-      const node = view.nodes(await view.read([])).find(({ nodeId }) =>
-        `${nodeId}` === resourceName
-      );
-      if (node === undefined) {
-        const message = `Cannot describe broker ${resourceName}: there is none of that number`;
-        throw new KafkaRefusal(kafkaError.invalidRequest, message);
-      }
-      const { nodeId, host, port, rack } = node;
-      return describeBroker({ nodeId, address: `${host}:${port}`, rack, makesTopics });
+      const nodes = view.nodes(await view.read([]));
+      const node = nodes.find(({ nodeId }) => `${nodeId}` === resourceName);
+      if (node !== undefined) return describeBroker(node, host.makesTopics);
+      const message = `Cannot describe broker ${resourceName}: there is none of that number`;
+      throw new KafkaRefusal(kafkaError.invalidRequest, message);
     }
-    if (resourceType === ResourceType.group) {
-      return await describeShareGroup({ queue }, resourceName);
-    }
+    if (resourceType === ResourceType.group) return await describeShareGroup(host, resourceName);
     if (resourceType !== ResourceType.topic) return [];
     requireRight(context, "consume", resourceName);
     return describeSettings(await topicConfigs.read(await existingTopic(view, resourceName)));
   };
   return async ({ resources, ...wanted }, context) => {
-    const results = await forParts(new Stretch(clock), resources, async (resource) => {
+    const results = await forParts(host.clock, resources, async (resource) => {
       const { resourceType, resourceName, configurationKeys: names } = resource;
       const [outcome, settings] = await resultOf(() => settingsOf(context, resource), []);
       const configs = settings.filter(({ name }) => names === null || names.includes(name))
@@ -163,12 +144,8 @@ function describedConfig(
   { includeSynonyms, includeDocumentation }: Omit<Description, "resources">,
 ) {
   const ofDefault = { name, value: byDefault, source: ConfigSource.default };
-  const ofTopic = {
-    name,
-    value,
-    source: resourceType === ResourceType.group ? ConfigSource.group : ConfigSource.topic,
-  };
-  const synonyms = isDefault ? [ofDefault] : [ofTopic, ofDefault];
+  const source = resourceType === ResourceType.group ? ConfigSource.group : ConfigSource.topic;
+  const synonyms = isDefault ? [ofDefault] : [{ name, value, source }, ofDefault];
   return {
     name,
     value,
@@ -188,9 +165,11 @@ function settingAfter(
 ): Setting {
   if (configOperation === ConfigOperation.set) return { name, value };
   if (configOperation === ConfigOperation.delete) return { name, value: null };
-  if (isList(name)) {
+  if (settingOf(name)?.type === SettingType.list) {
+    const changed = listOf(value ?? "");
+    const others = listOf(valueOf(present, name)).filter((item) => !changed.includes(item));
     const isAdded = configOperation === ConfigOperation.append;
-    return { name, value: changedList(valueOf(present, name), value ?? "", isAdded) };
+    return { name, value: (isAdded ? [...others, ...changed] : others).join(",") };
   }
   const message = `Cannot add to or subtract from ${name}: it is no list`;
   throw new KafkaRefusal(kafkaError.invalidConfig, message);

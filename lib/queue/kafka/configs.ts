@@ -6,7 +6,7 @@
 
 import type { TopicSettings } from "../protocol/metadata.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
-import { formerSettings, listOf, settingOf, SettingType, topicSettings } from "./topic_settings.ts";
+import { formerSettings, listOf, settingOf, topicSettings } from "./topic_settings.ts";
 
 /** Where a value comes from, in Kafka's numbers. */
 export const ConfigSource = { topic: 1, broker: 4, default: 5, group: 8 } as const;
@@ -94,22 +94,11 @@ function limitOf(text: string | undefined): number {
   return Math.max(1, limit);
 }
 
-/** A list with items more or fewer, as text. */
-export function changedList(present: string, items: string, isAdded: boolean): string {
-  const changed = listOf(items);
-  const others = listOf(present).filter((item) => !changed.includes(item));
-  return (isAdded ? [...others, ...changed] : others).join(",");
-}
-
 /** What holds of a setting, whether it is set or not. */
 export function valueOf(config: TopicConfig, name: string): string {
   const setting = settingOf(name);
   const given = givenSettings(config).get(name);
   return given === undefined ? setting?.byDefault ?? "" : setting?.holds?.(given) ?? given;
-}
-
-export function isList(name: string): boolean {
-  return settingOf(name)?.type === SettingType.list;
 }
 
 function refused(name: string, state: string): KafkaRefusal {

@@ -11,9 +11,9 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Socket } from "../../consensus/net/socket.ts";
 import type { Dispatcher, KafkaPeer } from "./dispatcher.ts";
+import type { UnreadAnswers } from "./fetching.ts";
 import { FrameReader, frameTooLarge } from "./frame_reader.ts";
 import { type Begun, takeLargeProduce } from "./large_produce.ts";
-import type { UnreadAnswers } from "./unread_answers.ts";
 import { apis } from "./messages/mod.ts";
 
 /** A connection without a request for this long is closed. */
@@ -104,9 +104,7 @@ export class KafkaConnection {
   private async take(frame: Uint8Array): Promise<void> {
     const { dispatcher, peer } = this.options;
     const { length } = frame;
-    if (isProduce(frame)) {
-      return this.answerBegun(length, await this.produce(frame));
-    }
+    if (isProduce(frame)) return this.answerBegun(length, await this.produce(frame));
     const bytes = length > LONG_BYTES ? length * PARSED_FACTOR : length;
     this.laterBytes += bytes;
     this.answerInTurn(length, async () => {
@@ -118,10 +116,7 @@ export class KafkaConnection {
 
   private async takeLarge(length: number): Promise<void> {
     const begin = (request: Uint8Array) => this.produce(request);
-    this.answerBegun(
-      limits.kafkaRequestBytes,
-      await takeLargeProduce(this.reader, length, begin),
-    );
+    this.answerBegun(limits.kafkaRequestBytes, await takeLargeProduce(this.reader, length, begin));
   }
 
   /** Resolves when all batches of a request are begun: no more is read before. */
@@ -195,9 +190,8 @@ export class KafkaConnection {
       const leftMs = this.askedMs + IDLE_MS - clock.monotonicMs();
       if (leftMs > 0) return this.watchIdleness(Math.ceil(leftMs));
       if (this.waiting > 0) return this.watchIdleness(IDLE_MS);
-      this.over.reject(
-        new TrilogError("connection_closed", "Cannot keep connection: the Kafka client is idle"),
-      );
+      const message = "Cannot keep connection: the Kafka client is idle";
+      this.over.reject(new TrilogError("connection_closed", message));
     });
   }
 }

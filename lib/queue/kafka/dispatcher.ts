@@ -21,7 +21,7 @@ import {
 import { type ApiName, apis, type KafkaRequest, type KafkaResponse } from "./messages/mod.ts";
 import type { TopicRight } from "./host.ts";
 import type { Login } from "./login.ts";
-import type { ProduceOrder } from "./produce_order.ts";
+import type { ProduceOrder } from "./parts.ts";
 import { WireReader, WireWriter } from "./wire.ts";
 
 /** What a client may ask for before it has logged in. */
@@ -72,9 +72,7 @@ export type Handler<Name extends ApiName> = (
 ) => Promise<KafkaResponse<Name> | null> | KafkaResponse<Name> | null;
 
 /** ApiVersions is answered by the dispatcher itself. */
-export type Handlers = {
-  readonly [Name in Exclude<ApiName, "ApiVersions">]?: Handler<Name>;
-};
+export type Handlers = { readonly [Name in Exclude<ApiName, "ApiVersions">]?: Handler<Name> };
 
 export class Dispatcher {
   private readonly handlers: { readonly [Name in ApiName]?: Handler<Name> };
@@ -109,15 +107,11 @@ export class Dispatcher {
       const response = this.apiVersions(kafkaError.unsupportedVersion);
       return writeResponse(name, { ...header, version: 0 }, response);
     }
-    if (
-      name === undefined || this.handlers[name] === undefined || !isSpoken(name, header.version)
-    ) {
-      throw new TrilogError(
-        "unsupported_version",
-        `Cannot answer Kafka client: version ${header.version} of ${
-          name ?? `api ${header.key}`
-        } is not spoken here`,
-      );
+    if (name === undefined || !(name in this.handlers) || !isSpoken(name, header.version)) {
+      const state = `version ${header.version} of ${
+        name ?? `api ${header.key}`
+      } is not spoken here`;
+      throw new TrilogError("unsupported_version", `Cannot answer Kafka client: ${state}`);
     }
     if (peer.login.isMissing && !openApis.includes(name)) {
       const state = "it has to log in, by SASL";
@@ -126,14 +120,14 @@ export class Dispatcher {
     return await this.carryOut(name, header, reader, peer);
   }
 
-  private async carryOut<Name extends ApiName>(
-    name: Name,
+  private async carryOut(
+    name: ApiName,
     header: RequestHeader,
     reader: WireReader,
     peer: KafkaPeer,
   ): Promise<Uint8Array | null> {
     const { clientId, request } = readRequestBody(reader, name, header.version);
-    const handler = this.handlers[name] as Handler<Name>;
+    const handler = this.handlers[name] as Handler<ApiName>;
     const spent: Uint8Array[] = [];
     const response = await handler(request, { version: header.version, clientId, peer, spent });
     const frame = response === null ? null : writeResponse(name, header, response);
@@ -158,7 +152,6 @@ export class Dispatcher {
 /** A message of a login, with its length and nothing more. */
 function bareFrame(message: Uint8Array): Uint8Array {
   const writer = new WireWriter();
-  writer.int32(0);
   writer.raw(message);
   return writer.finishFrame();
 }

@@ -3,7 +3,8 @@
  * fetch that finds too little waits until there is more in any of its partitions.
  */
 
-import { emptyBatch } from "../batch/empty_batch.ts";
+import { limits } from "../../base/limits.ts";
+import { emptyBatch } from "../batch/batch_header.ts";
 import { Fetching, Gathering, mayLag, type Reads } from "../broker/fetching.ts";
 import type { Handler, RequestContext } from "./dispatcher.ts";
 import { kafkaError, readingErrorOf } from "./error_codes.ts";
@@ -12,7 +13,6 @@ import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import { forPartitions } from "./parts.ts";
 import { nameOf, partitionFor } from "./producing.ts";
 import type { NamedTopic } from "./topic_ids.ts";
-import type { UnreadAnswers } from "./unread_answers.ts";
 
 type Request = KafkaRequest<"Fetch">;
 type PartitionRequest = Request["topics"][number]["partitions"][number];
@@ -22,6 +22,24 @@ type PartitionResponse = KafkaResponse<"Fetch">["responses"][number]["partitions
 interface Wanted {
   readonly request: PartitionRequest;
   readonly outcome: Gathering | number;
+}
+
+/** Beyond a quarter of what all clients may hold, slow readers get little at a time. */
+const MANY_BYTES = limits.clientsBufferBytes / 4;
+
+/** What all Kafka clients of a broker have not read yet of their answers. */
+export class UnreadAnswers {
+  private bytes = 0;
+
+  /** Bytes of messages for the next answer; a partition that is begun below this may go beyond it. */
+  get mostBytes(): number {
+    return this.bytes < MANY_BYTES ? limits.peerFrameBytes : limits.messageBytes / 4;
+  }
+
+  /** An answer of so many bytes goes out; negative: it is read. */
+  add(bytes: number): void {
+    this.bytes += bytes;
+  }
 }
 
 export function fetchHandler(host: KafkaHost, unread: UnreadAnswers): Handler<"Fetch"> {

@@ -4,7 +4,14 @@
  */
 
 import type { Api } from "./api.ts";
-import { type ApiName, apis, type KafkaRequest, type KafkaResponse } from "./messages/mod.ts";
+import {
+  type ApiName,
+  apis,
+  type Asked,
+  type KafkaRequest,
+  type KafkaResponse,
+  type KafkaResponseRead,
+} from "./messages/mod.ts";
 import { type Format, nullable, skipTaggedFields, string, type Type } from "./schema.ts";
 import { malformedMessage, WireReader, WireWriter } from "./wire.ts";
 
@@ -16,11 +23,10 @@ export interface RequestHeader {
   readonly correlationId: number;
 }
 
+type Call = Omit<RequestHeader, "key">;
 type AnyApi = Api<Type<unknown, unknown>, Type<unknown, unknown>>;
 
-const namesByKey = new Map(
-  Object.entries(apis).map(([name, { key }]) => [key, name as ApiName]),
-);
+const namesByKey = new Map(Object.entries(apis).map(([name, { key }]) => [key, name as ApiName]));
 const clientIdType = nullable(string);
 /** The client id has a length of 16 bits in flexible requests, too. */
 const INFLEXIBLE: Format = { version: 0, flexible: false };
@@ -60,16 +66,11 @@ export function readRequestBody<Name extends ApiName>(
 
 export function writeRequest<Name extends ApiName>(
   name: Name,
-  { version, correlationId, clientId }: {
-    readonly version: number;
-    readonly correlationId: number;
-    readonly clientId: string | null;
-  },
-  request: Parameters<(typeof apis)[Name]["request"]["write"]>[1],
+  { version, correlationId, clientId }: Call & { readonly clientId: string | null },
+  request: Asked<Name>,
 ): Uint8Array {
   const format = formatOf(name, version);
   const writer = new WireWriter();
-  writer.int32(0);
   writer.int16(apis[name].key);
   writer.int16(version);
   writer.int32(correlationId);
@@ -81,12 +82,11 @@ export function writeRequest<Name extends ApiName>(
 
 export function writeResponse<Name extends ApiName>(
   name: Name,
-  { version, correlationId }: Pick<RequestHeader, "version" | "correlationId">,
+  { version, correlationId }: Call,
   response: KafkaResponse<Name>,
 ): Uint8Array {
   const format = formatOf(name, version);
   const writer = new WireWriter();
-  writer.int32(0);
   writer.int32(correlationId);
   if (hasTaggedHeader(name, format)) writer.varint(0);
   (apis[name] as AnyApi).response.write(writer, response, format);
@@ -96,7 +96,7 @@ export function writeResponse<Name extends ApiName>(
 /** The response to the request of that number. */
 export function readResponse<Name extends ApiName>(
   name: Name,
-  { version, correlationId }: Pick<RequestHeader, "version" | "correlationId">,
+  { version, correlationId }: Call,
   frame: Uint8Array,
 ): KafkaResponseRead<Name> {
   const format = formatOf(name, version);
@@ -107,11 +107,6 @@ export function readResponse<Name extends ApiName>(
   if (hasTaggedHeader(name, format)) skipTaggedFields(reader);
   return apis[name].response.read(reader, format) as KafkaResponseRead<Name>;
 }
-
-/** A response as it was read. */
-export type KafkaResponseRead<Name extends ApiName> = ReturnType<
-  (typeof apis)[Name]["response"]["read"]
->;
 
 /** A client reads this answer before it has the versions, so its header never changes. */
 function hasTaggedHeader(name: ApiName, { flexible }: Format): boolean {

@@ -1,6 +1,6 @@
 /** Kafka's protocol on a broker's port: the handler of each request. */
 
-import { utf8 } from "../../base/bytes.ts";
+import { EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
 import { within } from "../../base/retry.ts";
@@ -14,29 +14,28 @@ import { askerOf, delegated } from "../access/delegation.ts";
 import { noteActMethod } from "../protocol/users.ts";
 import { aclHandlers } from "./acls.ts";
 import { administrationHandlers } from "./administration.ts";
-import { CHANGE_MS } from "./outcomes.ts";
+import { kafkaError } from "./error_codes.ts";
+import { CHANGE_MS, resultOf } from "./outcomes.ts";
 import { ClusterView } from "./cluster_view.ts";
 import { configHandlers } from "./config_handlers.ts";
 import { KafkaConnection } from "./connection.ts";
-import { Dispatcher, type KafkaPeer } from "./dispatcher.ts";
-import { fetchHandler } from "./fetching.ts";
+import { Dispatcher, type Handlers, type KafkaPeer } from "./dispatcher.ts";
+import { fetchHandler, UnreadAnswers } from "./fetching.ts";
 import { groupHandlers } from "./groups/mod.ts";
-import type { KafkaHost, TopicRight } from "./host.ts";
+import type { KafkaHost } from "./host.ts";
 import { Login } from "./login.ts";
-import { loginHandlers } from "./login_handlers.ts";
 import {
   describeClusterHandler,
   describeTopicPartitionsHandler,
   metadataHandler,
 } from "./metadata.ts";
-import { listOffsetsHandler, offsetForLeaderEpochHandler } from "./offsets.ts";
+import { offsetHandlers } from "./offsets.ts";
+import { ProduceOrder } from "./parts.ts";
 import { TopicConfigs } from "./topic_configs.ts";
 import { operationHandlers } from "./operations.ts";
 import { shareHandlers } from "./share.ts";
 import { shareAdministrationHandlers, withShareGroups } from "./share_administration.ts";
 import { scramUserHandlers } from "./scram_users.ts";
-import { UnreadAnswers } from "./unread_answers.ts";
-import { ProduceOrder } from "./produce_order.ts";
 import { produceHandler } from "./producing.ts";
 import { transactionHandlers } from "./transactions.ts";
 
@@ -44,6 +43,19 @@ import { transactionHandlers } from "./transactions.ts";
 const TOKEN_USER = "token";
 /** The first clients wait so long at most for the cluster's level: serving needs no manager. */
 const LEVEL_MS = 3_000;
+
+export const loginHandlers: Handlers = {
+  SaslHandshake({ mechanism }, { version, peer: { login } }) {
+    return { errorCode: login.begin(mechanism, version === 0), mechanisms: login.mechanisms };
+  },
+  async SaslAuthenticate({ authBytes }, { peer: { login } }) {
+    if (!login.isUnderWay) {
+      return { errorCode: kafkaError.illegalSaslState, authBytes: EMPTY_BYTES };
+    }
+    const [outcome, answer] = await resultOf(() => login.answer(authBytes), EMPTY_BYTES);
+    return { ...outcome, authBytes: answer };
+  },
+};
 
 export class KafkaGateway implements OtherProtocol {
   private readonly dispatcher: Dispatcher;
@@ -63,8 +75,7 @@ export class KafkaGateway implements OtherProtocol {
       {
         Produce: produceHandler(host, configs),
         Fetch: fetchHandler(host, this.unread),
-        ListOffsets: listOffsetsHandler(host),
-        OffsetForLeaderEpoch: offsetForLeaderEpochHandler(host),
+        ...offsetHandlers(host),
         Metadata: metadata,
         DescribeTopicPartitions: describeTopicPartitionsHandler(metadata),
         DescribeCluster: describeClusterHandler(view),
@@ -96,7 +107,7 @@ export class KafkaGateway implements OtherProtocol {
 
   async serve(connection: OtherConnection): Promise<void> {
     const { socket, firstBytes, signal } = connection;
-    const host = hostOf(socket.remote);
+    const host = socket.remote === "" ? "" : parseAddress(socket.remote).hostname;
     const { users, attempts, token, anonymous } = connection.access;
     const { clock, newRequestId, managers, groups, logger } = this.host;
     const isToken = (name: string) => name === TOKEN_USER && users.find(name) === null;
@@ -115,16 +126,12 @@ export class KafkaGateway implements OtherProtocol {
       admit: (principal) => connection.admit(principal),
     });
     if (anonymous) login.become({ kind: "anonymous" });
-    const allows = (right: TopicRight, topic: string) =>
-      this.host.allows(login.principal!, right, topic);
     const note: KafkaPeer["note"] = async (act, outcome) => {
       const entry = { who: nameOf(login.principal!), from: socket.remote, act, outcome };
       const request = { requestId: newRequestId(), ...entry };
       await managers.request(noteActMethod, request, CHANGE_MS).catch((thrown) => {
-        logger.warn("the audit log lacks an act", {
-          ...entry,
-          reason: toTrilogError(thrown).message,
-        });
+        const reason = toTrilogError(thrown).message;
+        logger.warn("the audit log lacks an act", { ...entry, reason });
       });
     };
     const peer: KafkaPeer = {
@@ -132,7 +139,7 @@ export class KafkaGateway implements OtherProtocol {
       signal,
       login,
       order: new ProduceOrder(clock, signal),
-      allows,
+      allows: (right, topic) => this.host.allows(login.principal!, right, topic),
       note,
       get managers() {
         return delegated(managers, login.principal!, socket.remote);
@@ -155,11 +162,6 @@ export class KafkaGateway implements OtherProtocol {
     const late = () => new TrilogError("unavailable", "Cannot learn the level: no manager answers");
     return this.levelKnown ??= within(clock, LEVEL_MS, levelHeard, late).catch(() => {});
   }
-}
-
-/** The client's address without its port; "" where it is not known. */
-function hostOf(remote: string): string {
-  return remote === "" ? "" : parseAddress(remote).hostname;
 }
 
 function isLoopback(host: string): boolean {

@@ -12,6 +12,7 @@ import { divideBatch, isDivisible } from "../batch/division.ts";
 import { appendChecked, checkBatch, requireKeys } from "../broker/producing.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import type { KafkaPeer } from "./dispatcher.ts";
+import { clientLeft } from "./parts.ts";
 
 /** Batches of all connections that wait for a division, or for one before them; more are refused. */
 const MOST_WAITING = 64;
@@ -73,8 +74,7 @@ export class LargeBatches {
   ): Promise<Answer> {
     const pause = async () => {
       await sleep(this.clock, 0);
-      if (signal?.aborted !== true) return;
-      throw new TrilogError("connection_closed", "Cannot produce: the client left");
+      if (signal?.aborted) throw clientLeft("produce");
     };
     const parts = await this.divisions.run("division", async () => {
       await pause();
@@ -82,10 +82,8 @@ export class LargeBatches {
     });
     partition.requireLeader("produce to");
     for (const part of parts) requireKeys(partition, part);
-    const answers = await Promise.all(
-      parts.map((part) => append(partition, part, readBatchHeader(part))),
-    );
-    return answers[0];
+    const answers = parts.map((part) => append(partition, part, readBatchHeader(part)));
+    return (await Promise.all(answers))[0];
   }
 }
 

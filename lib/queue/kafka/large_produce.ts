@@ -5,17 +5,20 @@
  */
 
 import { limits } from "../../base/limits.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { kafkaError } from "./error_codes.ts";
 import { type FrameReader, frameTooLarge } from "./frame_reader.ts";
 import { formatOf, isSpoken, readResponse, writeRequest, writeResponse } from "./frames.ts";
-import { apis, type KafkaResponse } from "./messages/mod.ts";
+import { apis } from "./messages/mod.ts";
+import { clientLeft } from "./parts.ts";
+import type { PartitionResponse } from "./producing.ts";
 import { NO_UUID } from "./schema.ts";
 import type { NamedTopic } from "./topic_ids.ts";
 import { FRAME_LENGTH_BYTES, malformedMessage, WireReader } from "./wire.ts";
 
 /** From this version on topics are named by their ids. */
 const IDS_FROM = 13;
+/** Read at a time of what is skipped. */
+const SKIPPED_BYTES = 64 * 1024;
 
 /** A request that is begun: the frame of its response, if any, may come later. */
 export interface Begun {
@@ -24,10 +27,6 @@ export interface Begun {
 
 /** Begins a request, which comes without its length. */
 type Begin = (request: Uint8Array) => Promise<Begun>;
-
-type PartitionResponse = KafkaResponse<
-  "Produce"
->["responses"][number]["partitionResponses"][number];
 
 /** The answers for the partitions of one topic; null where the client expects none. */
 interface Topic extends NamedTopic {
@@ -50,7 +49,7 @@ export async function takeLargeProduce(
     for (let left = await body.count(); left > 0; left -= 1) await parts.begin(topic, body);
     await body.skipTaggedFields();
   }
-  await body.skipRest();
+  await body.skip(body.left);
   return { response: responseOf(fields, topics) };
 }
 
@@ -74,10 +73,7 @@ async function readFields(body: Body, length: number) {
   return { header, transactionalId, acks: await body.int16(), timeoutMs: await body.int32() };
 }
 
-async function responseOf(
-  { header, acks }: Fields,
-  topics: readonly Topic[],
-): Promise<Uint8Array | null> {
+async function responseOf({ header, acks }: Fields, topics: readonly Topic[]): Begun["response"] {
   const responses = await Promise.all(topics.map(async ({ name, topicId, answers }) => ({
     name,
     topicId,
@@ -139,7 +135,7 @@ class Body {
   isFlexible = false;
   private elements = 0;
 
-  constructor(private readonly reader: FrameReader, private left: number) {}
+  constructor(private readonly reader: FrameReader, public left: number) {}
 
   async int16(): Promise<number> {
     return new WireReader(await this.take(2)).int16();
@@ -178,7 +174,7 @@ class Body {
     this.left -= bytes;
     const taken = await this.reader.take(bytes);
     if (taken !== null) return taken;
-    throw new TrilogError("connection_closed", "Cannot read Kafka request: the client left");
+    throw clientLeft("read Kafka request");
   }
 
   async skipTaggedFields(): Promise<void> {
@@ -194,11 +190,4 @@ class Body {
       await this.take(Math.min(left, SKIPPED_BYTES));
     }
   }
-
-  async skipRest(): Promise<void> {
-    await this.skip(this.left);
-  }
 }
-
-/** Read at a time of what is passed over. */
-const SKIPPED_BYTES = 64 * 1024;

@@ -9,7 +9,7 @@ import {
 } from "../../consensus/net/credentials.ts";
 import { refusedLate } from "../../consensus/net/login_attempts.ts";
 import { kafkaError } from "./error_codes.ts";
-import { mechanismNames, newExchange, type SaslExchange, type SaslOptions } from "./sasl.ts";
+import { mechanisms, type SaslExchange, type SaslOptions } from "./sasl.ts";
 
 export interface LoginOptions extends SaslOptions {
   /** The users of the cluster; `users` has the client token beside them. */
@@ -27,7 +27,8 @@ export interface LoginOptions extends SaslOptions {
 export class Login {
   private owner: ProvenLogin | null = null;
   private exchange: SaslExchange | null = null;
-  private isBare = false;
+  /** After a handshake of version 0 the client's messages come without requests around them. */
+  takesBareMessages = false;
 
   constructor(private readonly options: LoginOptions) {}
 
@@ -41,13 +42,9 @@ export class Login {
     return this.owner === null || !this.owner.isValid;
   }
 
-  /** After a handshake of version 0 the client's messages come without requests around them. */
-  get takesBareMessages(): boolean {
-    return this.isBare;
-  }
-
+  /** PLAIN shows the password to the network. */
   get mechanisms(): string[] {
-    return mechanismNames(this.options.withPlain);
+    return Object.keys(mechanisms).filter((name) => this.options.withPlain || name !== "PLAIN");
   }
 
   become(principal: Principal): void {
@@ -55,17 +52,13 @@ export class Login {
     this.owner = new ProvenLogin(this.options.directory, principal);
   }
 
-  /** A client that needs no login may log in all the same, once. */
-  private get hasLoggedIn(): boolean {
-    return this.owner !== null && this.owner.principal.kind !== "anonymous";
-  }
-
   /** Begins an exchange; returns the code of the refusal. */
   begin(mechanism: string, isBare: boolean): number {
-    if (this.hasLoggedIn) return kafkaError.illegalSaslState;
+    // A client that needs no login may log in all the same, once.
+    if ((this.principal?.kind ?? "anonymous") !== "anonymous") return kafkaError.illegalSaslState;
     if (!this.mechanisms.includes(mechanism)) return kafkaError.unsupportedSaslMechanism;
-    this.exchange = newExchange(mechanism, this.options);
-    this.isBare = isBare;
+    this.exchange = mechanisms[mechanism](this.options);
+    this.takesBareMessages = isBare;
     return kafkaError.none;
   }
 
@@ -73,14 +66,12 @@ export class Login {
   async answer(message: Uint8Array): Promise<Uint8Array> {
     const { exchange } = this;
     this.exchange = null;
-    const { answer, user } = await refusedLate(
-      this.options.clock,
-      () => this.judge(exchange!, message),
-    );
+    const judge = () => this.judge(exchange!, message);
+    const { answer, user } = await refusedLate(this.options.clock, judge);
     if (user === null) this.exchange = exchange;
     else {
       this.become(this.options.principalOf(user));
-      this.isBare = false;
+      this.takesBareMessages = false;
     }
     return answer;
   }

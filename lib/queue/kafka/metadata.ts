@@ -11,7 +11,7 @@ import { kafkaError } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { TopicConfigs } from "./topic_configs.ts";
 import { apis, type KafkaRequest, type KafkaResponse } from "./messages/mod.ts";
-import { forParts, Stretch } from "./parts.ts";
+import { forParts } from "./parts.ts";
 import { NO_UUID } from "./schema.ts";
 
 /** Time for new partitions to find their leaders. */
@@ -23,8 +23,6 @@ const NO_WAIT_MS = 10_000;
 const LOOK_MS = 20;
 const LONGEST_LOOK_MS = 320;
 
-type TopicResponse = KafkaResponse<"Metadata">["topics"][number];
-
 export function metadataHandler(
   host: KafkaHost,
   view: ClusterView,
@@ -34,20 +32,19 @@ export function metadataHandler(
   return async (request, { version, peer }) => {
     const isHidden = (name: string) =>
       !peer.allows("consume", name) && !peer.allows("produce", name);
-    const byId = idsOf(request);
+    const byId = [...new Set(request.topics?.filter(isById).map(({ topicId }) => topicId))];
     const known = byId.length === 0 ? new Map<string, string>() : await view.namesOf(byId);
     const isSeen = (id: string) => known.has(id) && !isHidden(known.get(id)!);
     const seen = byId.filter(isSeen).map((id) => known.get(id)!);
     const asked = namesOf(request, version, seen);
     const names = asked?.filter((name) => !isHidden(name)) ?? null;
     const { topicAuthorizationFailed } = kafkaError;
-    const refused = new Map(
-      asked?.filter(isHidden).map((name) => [name, topicAuthorizationFailed as number]),
-    );
+    const refused = new Map<string, number>();
+    for (const name of asked?.filter(isHidden) ?? []) refused.set(name, topicAuthorizationFailed);
     let metadata = await view.read(names);
     if (host.makesTopics && request.allowAutoTopicCreation && names !== null) {
       const missing = await configs.creatable(missingOf(names, metadata));
-      await forParts(new Stretch(host.clock), missing, async (name) => {
+      await forParts(host.clock, missing, async (name) => {
         const mayCreate = peer.allows("admin", name);
         refused.set(name, mayCreate ? await create(host, peer, name) : topicAuthorizationFailed);
       });
@@ -90,12 +87,6 @@ function namesOf(
 /** Java sends an empty name with an id. */
 function isById({ name, topicId }: { readonly name: string | null; readonly topicId: string }) {
   return name === null || (name === "" && topicId !== NO_UUID);
-}
-
-/** Of the topics that are asked for by id. */
-function idsOf({ topics }: KafkaRequest<"Metadata">): string[] {
-  const nameless = topics?.filter(isById) ?? [];
-  return [...new Set(nameless.map(({ topicId }) => topicId))];
 }
 
 function missingOf(names: readonly string[], { topics }: ClusterMetadata): string[] {
@@ -151,7 +142,7 @@ function describe(
   view: ClusterView,
   topic: TopicMetadata,
   nodes: readonly KafkaNode[],
-): TopicResponse {
+): KafkaResponse<"Metadata">["topics"][number] {
   const { name, partitions } = topic;
   const byReplica = new Map(nodes.map((node) => [node.replicaId, node]));
   return {
@@ -194,19 +185,14 @@ export function describeClusterHandler(view: ClusterView): Handler<"DescribeClus
       endpointType,
       clusterId: metadata.clusterId,
       controllerId: view.ownNumber ?? -1,
-      brokers: nodes.filter(({ alive }) => alive || includeFencedBrokers).map((node) => ({
-        ...node,
-        brokerId: node.nodeId,
-        isFenced: !node.alive,
-      })),
+      brokers: nodes.filter(({ alive }) => alive || includeFencedBrokers)
+        .map((node) => ({ ...node, brokerId: node.nodeId, isFenced: !node.alive })),
     };
   };
 }
 
 /** Of one page; Kafka's own limit. */
 const MOST_PARTITIONS = 2_000;
-
-type Page = KafkaResponse<"DescribeTopicPartitions">;
 
 /** What Metadata says of topics, in pages that are sorted by name (KIP-966). */
 export function describeTopicPartitionsHandler(
@@ -221,7 +207,7 @@ export function describeTopicPartitionsHandler(
     }, { ...context, version: apis.Metadata.versions[1] }))!;
     const left = all.filter(({ name }) => name! >= (cursor?.topicName ?? ""))
       .sort((one, other) => one.name! < other.name! ? -1 : 1);
-    const topics: Page["topics"][number][] = [];
+    const topics: KafkaResponse<"DescribeTopicPartitions">["topics"][number][] = [];
     let room = Math.max(1, Math.min(responsePartitionLimit, MOST_PARTITIONS));
     for (const topic of left) {
       const first = topic.name === cursor?.topicName ? cursor.partitionIndex : 0;

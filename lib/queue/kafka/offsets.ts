@@ -5,10 +5,9 @@ import { recordsOf } from "../batch/batch_reader.ts";
 import { batchAt, type Reads } from "../broker/fetching.ts";
 import { listOffsets } from "../broker/offsets.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
-import type { Handler } from "./dispatcher.ts";
+import type { Handlers } from "./dispatcher.ts";
 import { kafkaError, readingErrorOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
-import type { KafkaResponse } from "./messages/mod.ts";
 import { forPartitions } from "./parts.ts";
 import { readsAt } from "./fetching.ts";
 import { partitionFor } from "./producing.ts";
@@ -22,17 +21,13 @@ const EARLIEST_LOCAL = -4;
 /** What lies on cheaper storage: nothing does. */
 const TIERED = [-5, -6];
 
-type Offset = Pick<
-  KafkaResponse<"ListOffsets">["topics"][number]["partitions"][number],
-  "offset" | "timestamp" | "leaderEpoch"
->;
+type Offset = Partial<Record<"offset" | "timestamp" | "leaderEpoch", number>>;
 
-export function listOffsetsHandler(host: KafkaHost): Handler<"ListOffsets"> {
-  return async ({ topics, isolationLevel }, context) => ({
-    topics: await forPartitions(
-      host.clock,
-      topics,
-      async ({ partitionIndex, timestamp }, { name }) => {
+export function offsetHandlers(host: KafkaHost): Handlers {
+  return {
+    ListOffsets: async ({ topics, isolationLevel }, context) => ({
+      topics: await forPartitions(host.clock, topics, async (wanted, { name }) => {
+        const { partitionIndex, timestamp } = wanted;
         try {
           const partition = partitionFor(host, context, "consume", name, partitionIndex);
           const found = await find(partition, timestamp, readsAt(isolationLevel));
@@ -41,18 +36,27 @@ export function listOffsetsHandler(host: KafkaHost): Handler<"ListOffsets"> {
         } catch (thrown) {
           return { partitionIndex, errorCode: readingErrorOf(thrown) };
         }
-      },
-      context.peer.signal,
-    ),
-  });
+      }, context.peer.signal),
+    }),
+    OffsetForLeaderEpoch: async ({ topics }, context) => ({
+      topics: await forPartitions(host.clock, topics, async (wanted, { topic }) => {
+        const { partition: index, leaderEpoch } = wanted;
+        try {
+          const partition = partitionFor(host, context, "consume", topic, index);
+          partition.requireLeader("look up epochs of");
+          await partition.replica.readBarrier();
+          const end = endOf(partition, leaderEpoch);
+          return { partition: index, errorCode: kafkaError.none, ...end };
+        } catch (thrown) {
+          return { partition: index, errorCode: readingErrorOf(thrown) };
+        }
+      }, context.peer.signal),
+    }),
+  };
 }
 
 /** The place that `timestamp` means, or the first message that is not older; empty without one. */
-async function find(
-  partition: ServedPartition,
-  timestamp: number,
-  reads: Reads,
-): Promise<Offset> {
+async function find(partition: ServedPartition, timestamp: number, reads: Reads): Promise<Offset> {
   const { groupId, epoch, machine, replica } = partition;
   const leaderEpoch = replica.raft.term;
   if (TIERED.includes(timestamp)) return {};
@@ -75,26 +79,9 @@ function timestampAt(partition: ServedPartition, offset: number, reads: Reads): 
 }
 
 /**
- * Where the epoch of a leader ended: what a client has read beyond that was never committed. The
- * epoch of a leader is its Raft term.
+ * The last epoch (a Raft term) up to `leaderEpoch` that has entries, and the offset after its last message:
+ * what a client has read beyond that was never committed.
  */
-export function offsetForLeaderEpochHandler(host: KafkaHost): Handler<"OffsetForLeaderEpoch"> {
-  return async ({ topics }, context) => ({
-    topics: await forPartitions(host.clock, topics, async (wanted, { topic }) => {
-      const { partition: index, leaderEpoch } = wanted;
-      try {
-        const partition = partitionFor(host, context, "consume", topic, index);
-        partition.requireLeader("look up epochs of");
-        await partition.replica.readBarrier();
-        return { partition: index, errorCode: kafkaError.none, ...endOf(partition, leaderEpoch) };
-      } catch (thrown) {
-        return { partition: index, errorCode: readingErrorOf(thrown) };
-      }
-    }, context.peer.signal),
-  });
-}
-
-/** The last epoch up to `leaderEpoch` that has entries, and the offset after its last message. */
 function endOf(
   { machine, replica: { store, appliedIndex, raft } }: ServedPartition,
   leaderEpoch: number,

@@ -10,12 +10,12 @@ import {
   type PartitionStatus,
 } from "../protocol/mod.ts";
 import { CHANGE_MS, outcomeOf } from "./outcomes.ts";
-import type { ClusterView, KafkaNode } from "./cluster_view.ts";
+import type { ClusterView } from "./cluster_view.ts";
 import { ResourceType } from "./config_handlers.ts";
-import { type Handler, type Handlers, type RequestContext, requireRight } from "./dispatcher.ts";
+import { type Handler, type Handlers, requireRight } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
-import { forPartitions, forParts, Stretch } from "./parts.ts";
+import { forPartitions, forParts } from "./parts.ts";
 import { partitionFor } from "./producing.ts";
 
 const ASK_MS = 5_000;
@@ -37,7 +37,8 @@ function isNamed(
 export function operationHandlers(host: KafkaHost, view: ClusterView): Handlers {
   return {
     DescribeLogDirs: logDirsHandler(host, view),
-    ...reassignmentHandlers(host, view),
+    ListPartitionReassignments: listMovesHandler(host, view),
+    AlterPartitionReassignments: moveHandler(host, view),
     ElectLeaders: electLeadersHandler(host, view),
     DescribeQuorum: quorumHandler(host),
     DescribeProducers: producersHandler(host),
@@ -73,7 +74,7 @@ function logDirsHandler(host: KafkaHost, view: ClusterView): Handler<"DescribeLo
     const isWanted = isNamed(wanted?.map(({ topic, partitions }) => [topic, partitions]));
     const { topics } = await view.read(wanted?.map(({ topic }) => topic) ?? null);
     const readable = topics.filter(({ name }) => peer.allows("consume", name));
-    const described = await forParts(new Stretch(host.clock), readable, ({ name, partitions }) => {
+    const described = await forParts(host.clock, readable, ({ name, partitions }) => {
       const found = partitions.flatMap(({ partition: partitionIndex }) => {
         const served = host.served(name, partitionIndex);
         if (served === undefined || !isWanted(name, partitionIndex)) return [];
@@ -82,16 +83,11 @@ function logDirsHandler(host: KafkaHost, view: ClusterView): Handler<"DescribeLo
         const offsetLag = Math.max(0, replica.status().commit - replica.store.lastIndex());
         return [{ partitionIndex, partitionSize: replica.store.bytes(), offsetLag }];
       });
-      return Promise.resolve({ name, partitions: found });
+      return { name, partitions: found };
     }, peer.signal);
-    const usableBytes = host.freeBytes() ?? -1;
-    const here = {
-      errorCode: kafkaError.none,
-      logDir: host.logDirectory,
-      topics: described.filter(({ partitions }) => partitions.length > 0),
-      usableBytes,
-    };
-    return { results: [here] };
+    const hosted = described.filter(({ partitions }) => partitions.length > 0);
+    const directory = { logDir: host.logDirectory, usableBytes: host.freeBytes() ?? -1 };
+    return { results: [{ errorCode: kafkaError.none, ...directory, topics: hosted }] };
   };
 }
 
@@ -100,9 +96,12 @@ async function statusOf({ managers }: Pick<KafkaHost, "managers">): Promise<Clus
   return await managers.request(clusterStatusMethod, { consistency: "linearizable" }, ASK_MS);
 }
 
-/** Numbers of brokers by their identity. */
-async function numbersOf(view: ClusterView): Promise<Map<string, KafkaNode>> {
-  return new Map(view.nodes(await view.read([])).map((node) => [node.replicaId, node]));
+/** Translates replica ids to the numbers of their brokers. */
+async function numbering(view: ClusterView): Promise<(ids: readonly string[]) => number[]> {
+  const numbers = new Map(
+    view.nodes(await view.read([])).map((one) => [one.replicaId, one.nodeId]),
+  );
+  return (ids) => ids.flatMap((id) => numbers.get(id) ?? []);
 }
 
 function listMovesHandler(
@@ -111,9 +110,7 @@ function listMovesHandler(
 ): Handler<"ListPartitionReassignments"> {
   return async ({ topics: wanted }, { peer }) => {
     const { partitions } = await statusOf(host);
-    const byIdentity = await numbersOf(view);
-    const numbers = (ids: readonly string[]) =>
-      ids.flatMap((id) => byIdentity.get(id)?.nodeId ?? []);
+    const numbers = await numbering(view);
     const isWanted = isNamed(wanted?.map(({ name, partitionIndexes }) => [name, partitionIndexes]));
     const moving = partitions.filter((one) =>
       isMoving(one) && isWanted(one.topic, one.partition) && peer.allows("consume", one.topic)
@@ -134,45 +131,31 @@ function listMovesHandler(
   };
 }
 
-function reassignmentHandlers(
-  host: KafkaHost,
-  view: ClusterView,
-): Pick<Handlers, "ListPartitionReassignments" | "AlterPartitionReassignments"> {
-  const move = async (
-    { peer }: RequestContext,
-    status: ClusterStatus,
-    topic: string,
-    partition: number,
-    replicas: readonly number[] | null,
-  ) => {
-    const act = `move ${topic}/${partition}`;
-    const found = partitionIn(status, topic, partition, act);
-    const byIdentity = await numbersOf(view);
-    const wanted = replicas ?? found.voters.flatMap((id) => byIdentity.get(id)?.nodeId ?? []);
-    if (replicas === null && !isMoving(found)) {
-      const message = `Cannot end the move of ${topic}/${partition}: it does not move`;
-      throw new KafkaRefusal(kafkaError.noReassignmentInProgress, message);
-    }
-    const brokers = wanted.map((number) => view.nameOf(number) ?? String(number));
-    if (wanted.length !== limits.partitionReplicas) {
-      const state = `a partition has ${limits.partitionReplicas} replicas, not ${wanted.length}`;
-      throw new KafkaRefusal(kafkaError.invalidReplicaAssignment, `Cannot ${act}: ${state}`);
-    }
-    const request = { requestId: host.newRequestId(), topic, partition, brokers };
-    await peer.managers.request(movePartitionMethod, request, CHANGE_MS);
-  };
-  return {
-    ListPartitionReassignments: listMovesHandler(host, view),
-    async AlterPartitionReassignments({ topics }, context) {
-      const status = await statusOf(host);
-      const responses = await forPartitions(host.clock, topics, async (wanted, { name }) => ({
-        partitionIndex: wanted.partitionIndex,
-        ...await outcomeOf(() =>
-          move(context, status, name, wanted.partitionIndex, wanted.replicas)
-        ),
-      }));
-      return { errorCode: kafkaError.none, responses };
-    },
+function moveHandler(host: KafkaHost, view: ClusterView): Handler<"AlterPartitionReassignments"> {
+  return async ({ topics }, { peer }) => {
+    const status = await statusOf(host);
+    const move = async (topic: string, partition: number, replicas: readonly number[] | null) => {
+      const act = `move ${topic}/${partition}`;
+      const found = partitionIn(status, topic, partition, act);
+      const numbers = await numbering(view);
+      const wanted = replicas ?? numbers(found.voters);
+      if (replicas === null && !isMoving(found)) {
+        const message = `Cannot end the move of ${topic}/${partition}: it does not move`;
+        throw new KafkaRefusal(kafkaError.noReassignmentInProgress, message);
+      }
+      const brokers = wanted.map((number) => view.nameOf(number) ?? String(number));
+      if (wanted.length !== limits.partitionReplicas) {
+        const state = `a partition has ${limits.partitionReplicas} replicas, not ${wanted.length}`;
+        throw new KafkaRefusal(kafkaError.invalidReplicaAssignment, `Cannot ${act}: ${state}`);
+      }
+      const request = { requestId: host.newRequestId(), topic, partition, brokers };
+      await peer.managers.request(movePartitionMethod, request, CHANGE_MS);
+    };
+    const responses = await forPartitions(host.clock, topics, async (wanted, { name }) => ({
+      partitionIndex: wanted.partitionIndex,
+      ...await outcomeOf(() => move(name, wanted.partitionIndex, wanted.replicas)),
+    }));
+    return { errorCode: kafkaError.none, responses };
   };
 }
 
@@ -193,51 +176,35 @@ function isMoving(partition: PartitionStatus): boolean {
  * messages never leads: that is `trilog cluster recover`.
  */
 function electLeadersHandler(host: KafkaHost, view: ClusterView): Handler<"ElectLeaders"> {
-  const elect = async (
-    context: RequestContext,
-    electionType: number,
-    topic: string,
-    partitionId: number,
-    status: ClusterStatus,
-  ) => {
-    const { errorCode, errorMessage } = await outcomeOf(() => {
+  return async ({ electionType, topicPartitions }, context) => {
+    const status = await statusOf(host);
+    const { electionNotNeeded } = kafkaError;
+    const elect = (topic: string, partition: number) => {
       requireRight(context, "admin", topic);
-      const act = `elect a leader of ${topic}/${partitionId}`;
-      const found = partitionIn(status, topic, partitionId, act);
+      const act = `elect a leader of ${topic}/${partition}`;
+      const { leader, replicas: [preferred] } = partitionIn(status, topic, partition, act);
       const refuse = (code: KafkaRefusal["kafkaCode"], state: string) =>
         new KafkaRefusal(code, `Cannot ${act}: ${state}`);
       if (electionType !== PREFERRED_ELECTION) {
-        const { leader } = found;
-        if (leader !== null) throw refuse(kafkaError.electionNotNeeded, "it has one");
+        if (leader !== null) throw refuse(electionNotNeeded, "it has one");
         const state = "only 'trilog cluster recover' gives up acknowledged messages";
         throw refuse(kafkaError.eligibleLeadersNotAvailable, state);
       }
-      if (found.leader === found.replicas[0]) {
-        throw refuse(kafkaError.electionNotNeeded, "it leads");
-      }
-      const isAlive = status.brokers.some(({ replicaId, alive }) =>
-        alive && replicaId === found.replicas[0]
-      );
-      if (!isAlive) throw refuse(kafkaError.preferredLeaderNotAvailable, "it is down");
-      return Promise.resolve();
-    });
-    return { partitionId, errorCode, errorMessage };
-  };
-  return async ({ electionType, topicPartitions }, context) => {
-    const status = await statusOf(host);
+      if (leader === preferred) throw refuse(electionNotNeeded, "it leads");
+      if (status.brokers.some(({ replicaId, alive }) => alive && replicaId === preferred)) return;
+      throw refuse(kafkaError.preferredLeaderNotAvailable, "it is down");
+    };
     const named = topicPartitions ??
       (await view.read(null)).topics.map(({ name, partitions }) => ({
         topic: name,
         partitions: partitions.map(({ partition }) => partition),
       }));
-    const elected = await forPartitions(
-      host.clock,
-      named,
-      (partition, { topic }) => elect(context, electionType, topic, partition, status),
-    );
+    const elected = await forPartitions(host.clock, named, async (partitionId, { topic }) => ({
+      partitionId,
+      ...await outcomeOf(() => elect(topic, partitionId)),
+    }));
     // Asked for all, Kafka names those only that had to be elected.
     const isAll = topicPartitions === null;
-    const { electionNotNeeded } = kafkaError;
     const replicaElectionResults = elected.map(({ topic, partitions }) => ({
       topic,
       partitionResult: partitions.filter((one) => !isAll || one.errorCode !== electionNotNeeded),
@@ -292,9 +259,9 @@ function quorumHandler(host: KafkaHost): Handler<"DescribeQuorum"> {
 
 function producersHandler(host: KafkaHost): Handler<"DescribeProducers"> {
   return async ({ topics }, context) => {
-    const describe = (partitionIndex: number, topic: string) => {
+    const describe = (partitionIndex: number, { name }: { readonly name: string }) => {
       try {
-        const partition = partitionFor(host, context, "consume", topic, partitionIndex);
+        const partition = partitionFor(host, context, "consume", name, partitionIndex);
         partition.requireLeader("describe producers of");
         const activeProducers = partition.machine.activeProducers().map((producer) => ({
           producerId: producer.id,
@@ -309,8 +276,6 @@ function producersHandler(host: KafkaHost): Handler<"DescribeProducers"> {
       }
     };
     const named = topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions }));
-    const one = (index: number, { name }: { name: string }) =>
-      Promise.resolve(describe(index, name));
-    return { topics: await forPartitions(host.clock, named, one) };
+    return { topics: await forPartitions(host.clock, named, describe) };
   };
 }

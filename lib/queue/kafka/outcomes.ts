@@ -15,13 +15,13 @@ export interface Outcome {
 }
 
 /** Runs a change; its failure becomes a code and a text. */
-export async function outcomeOf(change: () => Promise<unknown>): Promise<Outcome> {
+export async function outcomeOf(change: () => unknown): Promise<Outcome> {
   return (await resultOf(change, null))[0];
 }
 
 /** The same with the result, or with `otherwise` where it fails. */
 export async function resultOf<Result, const Other>(
-  work: () => Promise<Result>,
+  work: () => Promise<Result> | Result,
   otherwise: Other,
 ): Promise<readonly [Outcome, Result | Other]> {
   try {

@@ -88,12 +88,8 @@ class PatternReader {
     if (found === null) return part;
     const [, sign, from, range, to] = found;
     if (sign !== undefined) {
-      return {
-        kind: "repeat",
-        part,
-        least: sign === "+" ? 1 : 0,
-        most: sign === "?" ? 1 : Infinity,
-      };
+      const least = sign === "+" ? 1 : 0;
+      return { kind: "repeat", part, least, most: sign === "?" ? 1 : Infinity };
     }
     const least = Number(from);
     const most = range === undefined ? least : to === "" ? Infinity : Number(to);

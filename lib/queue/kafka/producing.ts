@@ -22,33 +22,37 @@ import { obeyTopic } from "./topic_rules.ts";
 /** Of the messages for which a batch is refused, so many are named. */
 const MOST_NAMED = 1_000;
 
-type PartitionResponse = KafkaResponse<
+export type PartitionResponse = KafkaResponse<
   "Produce"
 >["responses"][number]["partitionResponses"][number];
+type Answer = PartitionResponse | Promise<PartitionResponse>;
+
+/** What the batches of all connections share. */
+interface Producing {
+  readonly host: KafkaHost;
+  readonly configs: TopicConfigs;
+  readonly firsts: FirstBatches;
+  readonly batches: LargeBatches;
+}
 
 /**
  * Acknowledged means durable on a majority, whether a client asks for one replica (1) or all (-1).
  * Every batch is proposed before this returns, or waits for others of its connection: the requests of
  * a connection keep their order.
  */
-export function produceHandler(
-  host: KafkaHost,
-  configs: Pick<TopicConfigs, "lastKnown" | "learn">,
-): Handler<"Produce"> {
+export function produceHandler(host: KafkaHost, configs: TopicConfigs): Handler<"Produce"> {
   const batches = new LargeBatches(host.clock);
-  const firsts = new FirstBatches(host.clock);
+  const shared = { host, configs, batches, firsts: new FirstBatches(host.clock) };
   return async ({ acks, topicData }, context) => {
     const isKnown = acks === -1 || acks === 0 || acks === 1;
     // A client that wants no answer may leave at once: its batches are stored all the same.
     const signal = acks === 0 ? null : context.peer.signal;
-    const store: Store = (partition, batch) =>
-      batches.produce(context.peer, partition, batch, signal);
     const topics = topicData.map((topic) => ({ ...topic, answers: [] as Answer[] }));
     const begin = topics.flatMap(({ partitionData, answers, ...topic }) =>
       partitionData.map(({ index, records }) => () => {
         answers.push(
           isKnown
-            ? append({ host, context, configs, firsts, store }, topic, index, records)
+            ? append(shared, context, signal, topic, index, records)
             : { index, errorCode: kafkaError.invalidRequiredAcks, baseOffset: -1 },
         );
       })
@@ -72,24 +76,10 @@ function servedTopics(host: KafkaHost, topics: KafkaRequest<"Produce">["topicDat
   });
 }
 
-type Answer = PartitionResponse | Promise<PartitionResponse>;
-
-/** Appends a batch; resolves when it is committed. */
-type Store = (
-  partition: ServedPartition,
-  batch: Uint8Array,
-) => Promise<{ readonly baseOffset: number | null }>;
-
-interface Producing {
-  readonly host: KafkaHost;
-  readonly context: RequestContext;
-  readonly configs: Pick<TopicConfigs, "lastKnown">;
-  readonly firsts: FirstBatches;
-  readonly store: Store;
-}
-
 async function append(
-  { host, context, configs, firsts, store }: Producing,
+  { host, configs, firsts, batches }: Producing,
+  context: RequestContext,
+  signal: AbortSignal | null,
   named: NamedTopic,
   index: number,
   records: Uint8Array | null,
@@ -103,7 +93,7 @@ async function append(
     const nowMs = host.clock.wallMs();
     const batch = isMessageSet(records) ? batchOfMessageSet(records, nowMs) : records;
     const logAppendTimeMs = obeyTopic(configs, topic, batch, nowMs);
-    const stored = store(partition, batch);
+    const stored = batches.produce(context.peer, partition, batch, signal);
     partition.trace.sent(producerOf(batch), context.clientId ?? "", context.peer.host);
     const { baseOffset } = await stored;
     return {

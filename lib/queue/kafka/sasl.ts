@@ -33,29 +33,18 @@ export interface SaslOptions {
   readonly saltOf: (name: string) => Uint8Array;
 }
 
-const mechanisms: Readonly<Record<string, (options: SaslOptions) => SaslExchange>> = {
+export const mechanisms: Readonly<Record<string, (options: SaslOptions) => SaslExchange>> = {
   "PLAIN": plain,
   "SCRAM-SHA-256": (options) => scram("sha-256", options),
   "SCRAM-SHA-512": (options) => scram("sha-512", options),
 };
 
-/** The names of what is spoken. PLAIN shows the password to the network. */
-export function mechanismNames(withPlain: boolean): string[] {
-  return Object.keys(mechanisms).filter((name) => withPlain || name !== "PLAIN");
-}
-
-export function newExchange(mechanism: string, options: SaslOptions): SaslExchange {
-  return mechanisms[mechanism](options);
-}
-
-function refusal(): KafkaRefusal {
-  const message = "Cannot log in: the user or password is wrong";
-  return new KafkaRefusal(kafkaError.saslAuthenticationFailed, message);
+function refusal(state = "the user or password is wrong"): KafkaRefusal {
+  return new KafkaRefusal(kafkaError.saslAuthenticationFailed, `Cannot log in: ${state}`);
 }
 
 function malformed(): KafkaRefusal {
-  const message = "Cannot log in: a message of the client is malformed";
-  return new KafkaRefusal(kafkaError.saslAuthenticationFailed, message);
+  return refusal("a message of the client is malformed");
 }
 
 function read(message: Uint8Array): string {

@@ -23,12 +23,12 @@ import {
   userDirectoryMethod,
   type UserRecord,
 } from "../protocol/users.ts";
-import { CHANGE_MS, outcomeOf, resultOf } from "./outcomes.ts";
+import { CHANGE_MS, type Outcome, outcomeOf, resultOf } from "./outcomes.ts";
 import type { Handlers, KafkaPeer } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
-import { forParts, Stretch } from "./parts.ts";
+import { forParts } from "./parts.ts";
 
 const mechanisms: readonly { readonly number: number; readonly hash: ScramHash }[] = [
   { number: 1, hash: "sha-256" },
@@ -44,9 +44,7 @@ async function usersOf({ managers }: KafkaPeer): Promise<Map<string, UserRecord>
   return new Map(users?.map((user) => [user.name, user]));
 }
 
-export function scramUserHandlers(
-  { newRequestId, clock }: Pick<KafkaHost, "newRequestId" | "clock">,
-): Pick<Handlers, "DescribeUserScramCredentials" | "AlterUserScramCredentials"> {
+export function scramUserHandlers({ newRequestId, clock }: KafkaHost): Handlers {
   const alter = async (peer: KafkaPeer, user: string, changes: Changes) => {
     const known = (await usersOf(peer)).get(user);
     const newSalt = () => hmac(utf8(newRequestId()), utf8(user)).slice(0, SALT_BYTES);
@@ -75,7 +73,7 @@ export function scramUserHandlers(
     },
     async AlterUserScramCredentials(changes, { peer }) {
       const names = [...changes.deletions, ...changes.upsertions].map(({ name }) => name);
-      const results = await forParts(new Stretch(clock), [...new Set(names)], async (user) => ({
+      const results = await forParts(clock, [...new Set(names)], async (user) => ({
         user,
         ...asOfCluster(await outcomeOf(() => alter(peer, user, changes))),
       }));
@@ -85,9 +83,7 @@ export function scramUserHandlers(
 }
 
 /** Rights for users are those for the cluster. */
-export function asOfCluster<Outcome extends { readonly errorCode: number }>(
-  outcome: Outcome,
-): Outcome {
+export function asOfCluster(outcome: Outcome): Outcome {
   const isOfTopic = outcome.errorCode === kafkaError.topicAuthorizationFailed;
   return isOfTopic ? { ...outcome, errorCode: kafkaError.clusterAuthorizationFailed } : outcome;
 }
@@ -116,10 +112,8 @@ function changedVerifiers(
       if (isSound) return saltedVerifier(hash, saltedPassword.slice(), salt.slice(), iterations);
       const state = `a password has ${LEAST_ITERATIONS} to ${MOST_ITERATIONS} iterations, and a ` +
         `salt of at least ${SALT_BYTES} bytes`;
-      throw new KafkaRefusal(
-        kafkaError.unacceptableCredential,
-        `Cannot change password of user ${user}: ${state}`,
-      );
+      const message = `Cannot change password of user ${user}: ${state}`;
+      throw new KafkaRefusal(kafkaError.unacceptableCredential, message);
     }
     const kept = present?.[hash] ?? closedVerifier(hash, newSalt());
     if (!deletions.some(isOwn)) return kept;

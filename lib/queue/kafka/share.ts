@@ -23,17 +23,25 @@ import {
 } from "../protocol/work.ts";
 import type { Handler, Handlers, KafkaPeer, RequestContext } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
-import { type GroupsHost, homesOf, isTemporary, mayConsume, REQUEST_MS } from "./groups/host.ts";
+import {
+  type GroupsHost,
+  homesOf,
+  isTemporary,
+  mayConsume,
+  REQUEST_MS,
+  topicsIn,
+} from "./groups/host.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import {
   type Acquired,
   CLOSE,
   partKey,
+  resultOf,
   type ShareSession,
   ShareSessions,
   takeLapsed,
 } from "./share_sessions.ts";
-import { firstSettings } from "./share_settings.ts";
+import { firstSettings, NO_JOBS } from "./share_settings.ts";
 
 const HEARTBEAT_MS = 5_000;
 const LONGEST_WAIT_MS = 30_000;
@@ -62,8 +70,8 @@ export function shareHandlers(host: GroupsHost): Handlers {
   const share = new Sharing(host);
   return {
     ShareGroupHeartbeat: heartbeatHandler(host),
-    ShareFetch: (request, context) => share.fetch(request, context),
-    ShareAcknowledge: (request, context) => share.acknowledge(request, context),
+    ShareFetch: share.fetch,
+    ShareAcknowledge: share.acknowledge,
   };
 }
 
@@ -120,56 +128,39 @@ class Sharing {
   private async abandon(session: ShareSession, peer: KafkaPeer): Promise<void> {
     const group = storedGroupName(session.groupId);
     if (group === null || session.leaseMs === null) return;
-    const results = takeLapsed(session, Infinity).map((one) => resultOf(one, "retry"));
-    results.push(...session.unsent);
+    const results = [...takeLapsed(session, Infinity, "retry"), ...session.unsent];
     const { signal } = new AbortController();
     const context = { version: 0, clientId: null, peer: { ...peer, signal } };
     await this.ask(session, group, { ...NO_JOBS, results, held: [] }, context);
   }
 
-  async fetch(
-    request: KafkaRequest<"ShareFetch">,
-    context: RequestContext,
-  ): Promise<KafkaResponse<"ShareFetch">> {
+  readonly fetch: Handler<"ShareFetch"> = async (request, context) => {
     const session = this.sessions.take(context.peer, request);
     const refused = { acquisitionLockTimeoutMs: 0, responses: [] };
     if (typeof session === "number") return { errorCode: session, ...refused };
     noteWanted(session, request);
     const group = storedGroupName(request.groupId ?? "");
     if (group === null) return { errorCode: kafkaError.invalidGroupId, ...refused };
-    const results = new Map<string, Fetched>();
-    const partOf = (topicId: string, partitionIndex: number): Fetched =>
-      results.get(partKey(topicId, partitionIndex)) ?? {
-        ...{ partitionIndex, errorCode: kafkaError.none, acknowledgeErrorCode: kafkaError.none },
-        ...{ records: [], acquiredRecords: [] },
-      };
-    for (const [key, acknowledgeErrorCode] of await this.finish(session, group, request, context)) {
-      const [topicId, partition] = key.split("/");
-      results.set(key, { ...partOf(topicId, Number(partition)), acknowledgeErrorCode });
-    }
+    const codes = await this.finish(session, group, request, context);
     const isOver = request.shareSessionEpoch === CLOSE;
     const taken = isOver || request.isRenewAck || request.maxRecords === 0
       ? null
       : await this.take(session, group, request, context);
-    for (const [key, jobs] of taken ?? []) {
-      const [topicId, partition] = key.split("/");
-      results.set(key, { ...partOf(topicId, Number(partition)), ...recordsOf(jobs) });
-    }
-    const topics = Map.groupBy(results, ([key]) => key.split("/")[0]);
+    const partOf = (key: string): Fetched => ({
+      partitionIndex: Number(key.split("/")[1]),
+      errorCode: kafkaError.none,
+      acknowledgeErrorCode: codes.get(key) ?? kafkaError.none,
+      ...recordsOf(taken?.get(key) ?? []),
+    });
+    const topics = Map.groupBy(new Set([...codes.keys(), ...taken?.keys() ?? []]), topicIdIn);
     return {
       errorCode: kafkaError.none,
       acquisitionLockTimeoutMs: session.leaseMs ?? USUAL_LEASE_MS,
-      responses: [...topics].map(([topicId, parts]) => ({
-        topicId,
-        partitions: parts.map(([, part]) => part),
-      })),
+      responses: [...topics].map(([topicId, keys]) => ({ topicId, partitions: keys.map(partOf) })),
     };
-  }
+  };
 
-  async acknowledge(
-    request: KafkaRequest<"ShareAcknowledge">,
-    context: RequestContext,
-  ): Promise<KafkaResponse<"ShareAcknowledge">> {
+  readonly acknowledge: Handler<"ShareAcknowledge"> = async (request, context) => {
     const session = this.sessions.take(context.peer, request);
     if (typeof session === "number") return { errorCode: session, responses: [] };
     const group = storedGroupName(request.groupId ?? "");
@@ -186,7 +177,7 @@ class Sharing {
         })),
       })),
     };
-  }
+  };
 
   /** Says what became of messages; gives a code for each partition that was named with some. */
   private async finish(
@@ -196,13 +187,11 @@ class Sharing {
     context: RequestContext,
   ): Promise<Map<string, number>> {
     const nowMs = this.host.clock.monotonicMs();
-    const results = takeLapsed(session, nowMs).map((one) => resultOf(one, "retry"));
+    const results = takeLapsed(session, nowMs, "retry");
     const { codes, finished, renewed } = judge(session, request.topics, nowMs);
     results.push(...finished, ...session.unsent.splice(0));
     const isOver = request.shareSessionEpoch === CLOSE;
-    if (isOver) {
-      results.push(...takeLapsed(session, Infinity).map((one) => resultOf(one, "release")));
-    }
+    if (isOver) results.push(...takeLapsed(session, Infinity, "release"));
     if (results.length + renewed.length === 0 && !isOver) return codes;
     const held = isOver ? [] : renewed.length === 0 ? null : renewed;
     try {
@@ -230,9 +219,7 @@ class Sharing {
     const { clock, topicIds } = this.host;
     session.turn += 1;
     const all = () =>
-      [...session.acquired.values()].flatMap((one) =>
-        [...one.values()].map(({ delivery }) => delivery)
-      );
+      [...session.acquired.values()].flatMap((one) => [...one.values()]).map((one) => one.delivery);
     const work = {
       results: [],
       held: session.isUnsure ? [...all(), ...session.unsent] : null,
@@ -258,7 +245,7 @@ class Sharing {
       return null;
     }
     session.isUnsure = false;
-    const ids = await topicIds.idsOf([...new Set(answer.jobs.map(({ topic }) => topic))]);
+    const ids = await topicIds.idsOf(topicsIn(answer.jobs));
     const isWanted = ({ topic }: WorkJob) => session.partitions.has(ids.get(topic) ?? "");
     // Those of a topic that was made again under its name go back: the client does not know it yet.
     if (!answer.jobs.every(isWanted)) session.isUnsure = true;
@@ -314,15 +301,8 @@ class Sharing {
   }
 }
 
-const NO_JOBS = { turn: 0, room: 0, roomBytes: 0, maxWaitMs: 0 } as const;
-
 function topicIdIn(partKey: string): string {
   return partKey.split("/")[0];
-}
-
-/** Kafka hands a message out again without a pause. */
-function resultOf(delivery: Delivery, outcome: Outcome): WorkResult {
-  return { ...delivery, outcome, pauseMs: 0 };
 }
 
 /** Takes what a member says of its messages; `codes`: for each partition that it names with some. */
@@ -402,11 +382,8 @@ function recordsOf(jobs: readonly WorkJob[]): Pick<Fetched, "records" | "acquire
     const batch = builder.finish();
     patchBaseOffset(batch, firstOffset, 0);
     records.push(batch);
-    acquiredRecords.push({
-      firstOffset,
-      lastOffset: firstOffset + to - from - 1,
-      deliveryCount: Math.min(attempt, 32_767),
-    });
+    const lastOffset = firstOffset + to - from - 1;
+    acquiredRecords.push({ firstOffset, lastOffset, deliveryCount: Math.min(attempt, 32_767) });
     from = to;
   }
   return { records, acquiredRecords };

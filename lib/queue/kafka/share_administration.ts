@@ -11,6 +11,7 @@ import {
   workGroups,
 } from "../client/work_groups.ts";
 import { shownGroupName, storedGroupName } from "../protocol/group_names.ts";
+import type { RequestOf, resetWorkMethod } from "../protocol/mod.ts";
 import type { Handler, Handlers, RequestContext } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
 import { type GroupsHost, mayConsume } from "./groups/host.ts";
@@ -86,27 +87,16 @@ async function describe(
   groupId: string,
   context: RequestContext,
 ): Promise<KafkaResponse<"ShareGroupDescribe">["groups"][number]> {
-  const common = {
-    groupId,
-    groupEpoch: EPOCH,
-    assignmentEpoch: EPOCH,
-    assignorName: "simple",
-  };
+  const common = { groupId, groupEpoch: EPOCH, assignmentEpoch: EPOCH, assignorName: "simple" };
   const [outcome, group] = await resultOf(() => present(host, groupId, context), null);
   if (group === null) return { ...common, ...outcome, groupState: "", members: [] };
-  const lanes = Map.groupBy(group.lanes, ({ topic }) => topic);
-  const ids = await host.topicIds.idsOf([...lanes.keys()]);
-  const topicPartitions = [...lanes].map(([topicName, ofTopic]) => ({
-    topicId: ids.get(topicName) ?? NO_UUID,
-    topicName,
-    partitions: ofTopic.map(({ partition }) => partition).sort((left, right) => left - right),
-  }));
+  const topicPartitions = await withIds(host, partitionsOf(group));
   const members = group.workers.map(({ worker, client, host }) => ({
     memberId: worker,
     memberEpoch: EPOCH,
     clientId: client,
     clientHost: `/${host.replace(/:\d+$/, "")}`,
-    subscribedTopicNames: [...lanes.keys()],
+    subscribedTopicNames: topicPartitions.map(({ topicName }) => topicName),
     assignment: { topicPartitions },
   }));
   return { ...common, ...outcome, groupState: stateOf(members.length), members };
@@ -119,75 +109,69 @@ async function offsetsOf(
 ): Promise<KafkaResponse<"DescribeShareGroupOffsets">["groups"][number]> {
   const [outcome, group] = await resultOf(() => present(host, groupId, context), null);
   if (group === null) return { groupId, topics: [], ...outcome };
-  const wanted = topics ??
-    [...Map.groupBy(group.lanes, ({ topic }) => topic)].map(([topicName, ofTopic]) => ({
-      topicName,
-      partitions: ofTopic.map(({ partition }) => partition),
-    }));
-  const ids = await host.topicIds.idsOf(wanted.map(({ topicName }) => topicName));
-  return {
-    groupId,
-    topics: wanted.map(({ topicName, partitions }) => ({
-      topicName,
-      topicId: ids.get(topicName) ?? NO_UUID,
-      partitions: partitions.map((partitionIndex) => {
-        const lane = group.lanes.find(({ topic, partition }) =>
-          topic === topicName && partition === partitionIndex
-        );
-        // -1: the group has not come there yet.
-        const { first: startOffset, open: lag } = lane ?? { first: -1, open: -1 };
-        return { partitionIndex, startOffset, lag, leaderEpoch: 0, errorCode: kafkaError.none };
-      }),
-    })),
-    ...outcome,
-  };
+  const wanted = await withIds(host, topics ?? partitionsOf(group));
+  const found = wanted.map((named) => ({
+    ...named,
+    partitions: named.partitions.map((partitionIndex) => {
+      const lane = group.lanes.find(({ topic, partition }) =>
+        topic === named.topicName && partition === partitionIndex
+      );
+      // -1: the group has not come there yet.
+      const { first: startOffset, open: lag } = lane ?? { first: -1, open: -1 };
+      return { partitionIndex, startOffset, lag, leaderEpoch: 0, errorCode: kafkaError.none };
+    }),
+  }));
+  return { groupId, topics: found, ...outcome };
+}
+
+/** In the order of the lanes, which are sorted. */
+function partitionsOf({ lanes }: DescribedWork): { topicName: string; partitions: number[] }[] {
+  return [...Map.groupBy(lanes, ({ topic }) => topic)].map(([topicName, ofTopic]) => ({
+    topicName,
+    partitions: ofTopic.map(({ partition }) => partition),
+  }));
+}
+
+async function withIds<Topic extends { readonly topicName: string }>(
+  { topicIds }: GroupsHost,
+  topics: readonly Topic[],
+): Promise<(Topic & { readonly topicId: string })[]> {
+  const ids = await topicIds.idsOf(topics.map(({ topicName }) => topicName));
+  return topics.map((topic) => ({ ...topic, topicId: ids.get(topic.topicName) ?? NO_UUID }));
 }
 
 function alterHandler(host: GroupsHost): Handler<"AlterShareGroupOffsets"> {
   return async ({ groupId, topics }, context) => {
-    const ids = await host.topicIds.idsOf(topics.map(({ topicName }) => topicName));
+    const named = await withIds(host, topics);
     const wanted = topics.flatMap(({ topicName: topic, partitions }) =>
-      partitions.map(({ partitionIndex: partition, startOffset: offset }) => ({
-        topic,
-        partition,
-        offset,
-      }))
+      partitions.map((one) => ({ topic, partition: one.partitionIndex, offset: one.startOffset }))
     );
     const outcome = await outcomeOf(async () => {
       if (!mayConsume(context, wanted.map(({ topic }) => topic))) throw noRight(groupId);
       // A group may be given its offsets before its first member comes.
-      if (ids.size > 0) await changeShareGroup(host, groupId, []);
+      if (named.some(({ topicId }) => topicId !== NO_UUID)) {
+        await changeShareGroup(host, groupId, []);
+      }
       await reset(host, groupId, wanted, context);
     });
-    return {
-      ...outcome,
-      responses: topics.map(({ topicName, partitions }) => ({
-        topicName,
-        topicId: ids.get(topicName) ?? NO_UUID,
-        partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...outcome })),
-      })),
-    };
+    const responses = named.map(({ partitions, ...topic }) => ({
+      ...topic,
+      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...outcome })),
+    }));
+    return { ...outcome, responses };
   };
 }
 
 function deleteHandler(host: GroupsHost): Handler<"DeleteShareGroupOffsets"> {
   return async ({ groupId, topics }, context) => {
-    const names = topics.map(({ topicName }) => topicName);
-    const ids = await host.topicIds.idsOf(names);
+    const named = await withIds(host, topics);
     const outcome = await outcomeOf(async () => {
       const { lanes } = await present(host, groupId, context);
-      const known = lanes.filter(({ topic }) => names.includes(topic))
+      const known = lanes.filter(({ topic }) => topics.some(({ topicName }) => topicName === topic))
         .map(({ topic, partition }) => ({ topic, partition, offset: null }));
       await reset(host, groupId, known, context);
     });
-    return {
-      ...outcome,
-      responses: topics.map(({ topicName }) => ({
-        topicName,
-        topicId: ids.get(topicName) ?? NO_UUID,
-        ...outcome,
-      })),
-    };
+    return { ...outcome, responses: named.map((topic) => ({ ...topic, ...outcome })) };
   };
 }
 
@@ -195,15 +179,14 @@ function deleteHandler(host: GroupsHost): Handler<"DeleteShareGroupOffsets"> {
 async function reset(
   host: GroupsHost,
   groupId: string,
-  wanted: readonly {
-    readonly topic: string;
-    readonly partition: number;
-    readonly offset: number | null;
-  }[],
+  wanted: readonly Omit<RequestOf<typeof resetWorkMethod>["places"][number], "groupId">[],
   context: RequestContext,
 ): Promise<void> {
   const { workers } = await present(host, groupId, context);
-  if (workers.length > 0) throw notEmpty(groupId);
+  if (workers.length > 0) {
+    const message = `Cannot reset share group ${groupId}: stop its members first`;
+    throw new KafkaRefusal(kafkaError.nonEmptyGroup, message);
+  }
   const places = await Promise.all(wanted.map(async (place) => {
     const { partitions } = await host.queue.topic(place.topic);
     const known = partitions.find(({ partition }) => partition === place.partition);
@@ -249,9 +232,4 @@ async function present(
 function noRight(groupId: string): KafkaRefusal {
   const message = `Cannot use share group ${groupId}: you may not consume all its topics`;
   return new KafkaRefusal(kafkaError.topicAuthorizationFailed, message);
-}
-
-function notEmpty(groupId: string): KafkaRefusal {
-  const message = `Cannot reset share group ${groupId}: stop its members first`;
-  return new KafkaRefusal(kafkaError.nonEmptyGroup, message);
 }

@@ -3,15 +3,17 @@
  * messages that it was given and has not acknowledged. It ends with the connection.
  */
 
-import type { Delivery, WorkResult } from "../protocol/work.ts";
+import type { Delivery, Outcome, WorkResult } from "../protocol/work.ts";
 import type { KafkaPeer } from "./dispatcher.ts";
 import { kafkaError } from "./error_codes.ts";
+import type { KafkaRequest } from "./messages/mod.ts";
 
 /** Session epochs that open and close one. */
 const OPEN = 0;
 export const CLOSE = -1;
 /** A client has one for each of its consumers. */
 const MOST_SESSIONS = 64;
+const NEW_WORKER = { turn: 0, isUnsure: false, leaseMs: null };
 
 /** The home renews the leases of a worker that lives; Kafka's members have a time for each message. */
 export interface Acquired {
@@ -38,24 +40,32 @@ export interface ShareSession {
   readonly acquired: Map<string, Map<number, Acquired>>;
 }
 
-export interface SessionRequest {
-  readonly groupId: string | null;
-  readonly memberId: string | null;
-  readonly shareSessionEpoch: number;
-}
+type SessionRequest = Pick<
+  KafkaRequest<"ShareFetch">,
+  "groupId" | "memberId" | "shareSessionEpoch"
+>;
 
 export function partKey(topicId: string, partition: number): string {
   return `${topicId}/${partition}`;
 }
 
+/** Kafka hands a message out again without a pause. */
+export function resultOf(delivery: Delivery, outcome: Outcome): WorkResult {
+  return { ...delivery, outcome, pauseMs: 0 };
+}
+
 /** Takes the messages out of a session whose time ends at `nowMs` or before. */
-export function takeLapsed({ acquired }: ShareSession, nowMs: number): Delivery[] {
-  const lapsed: Delivery[] = [];
+export function takeLapsed(
+  { acquired }: ShareSession,
+  nowMs: number,
+  outcome: Outcome,
+): WorkResult[] {
+  const lapsed: WorkResult[] = [];
   for (const messages of acquired.values()) {
     for (const [offset, { delivery, untilMs }] of messages) {
       if (untilMs > nowMs) continue;
       messages.delete(offset);
-      lapsed.push(delivery);
+      lapsed.push(resultOf(delivery, outcome));
     }
   }
   return lapsed;
@@ -80,7 +90,8 @@ export class ShareSessions {
   }
 
   /** The session that a request belongs to, or the code of its refusal. */
-  take(peer: KafkaPeer, { groupId, memberId, shareSessionEpoch }: SessionRequest) {
+  take(peer: KafkaPeer, request: SessionRequest): ShareSession | number {
+    const { groupId, memberId, shareSessionEpoch } = request;
     const sessions = this.of(peer);
     const name = `${memberId} ${groupId}`;
     const session = sessions.get(name);
@@ -89,20 +100,8 @@ export class ShareSessions {
       if (session === undefined && sessions.size >= MOST_SESSIONS) sessions.delete(oldest);
       // A member that begins anew keeps the messages that it has.
       const kept = session ??
-        {
-          worker: this.newWorker(),
-          turn: 0,
-          isUnsure: false,
-          leaseMs: null,
-          unsent: [],
-          acquired: new Map(),
-        };
-      const opened: ShareSession = {
-        ...kept,
-        groupId: groupId ?? "",
-        epoch: OPEN,
-        partitions: new Map(),
-      };
+        { ...NEW_WORKER, worker: this.newWorker(), unsent: [], acquired: new Map() };
+      const opened = { ...kept, groupId: groupId ?? "", epoch: OPEN, partitions: new Map() };
       sessions.set(name, opened);
       return opened;
     }

@@ -15,6 +15,8 @@ import { homesOf, REQUEST_MS } from "./groups/host.ts";
 import type { KafkaHost } from "./host.ts";
 import { SettingType } from "./topic_settings.ts";
 
+type Reach = Pick<KafkaHost, "queue">;
+
 interface ShareSetting {
   readonly type: number;
   /** Kafka's. */
@@ -26,6 +28,8 @@ interface ShareSetting {
 }
 
 const DELIVERIES = 5;
+/** Of a worker's request that asks for no messages. */
+export const NO_JOBS = { turn: 0, room: 0, roomBytes: 0, maxWaitMs: 0 } as const;
 
 const shareSettings: Readonly<Record<string, ShareSetting>> = {
   "share.auto.offset.reset": {
@@ -63,16 +67,13 @@ const shareSettings: Readonly<Record<string, ShareSetting>> = {
 };
 
 /** A group that Kafka's clients make has Kafka's defaults; one that is there keeps what it has. */
-export async function firstSettings(
-  { queue }: Pick<KafkaHost, "queue">,
-  group: string,
-): Promise<WantedSettings> {
+export async function firstSettings({ queue }: Reach, group: string): Promise<WantedSettings> {
   const isNew = await settingsOfWork(queue, group) === null;
   return { ...UNCHANGED_SETTINGS, retries: isNew ? DELIVERIES - 1 : null };
 }
 
 export async function describeShareGroup(
-  { queue }: Pick<KafkaHost, "queue">,
+  { queue }: Reach,
   name: string,
 ): Promise<DescribedSetting[]> {
   const settings = await settingsOfWork(queue, requireName(name));
@@ -90,13 +91,9 @@ export async function changeShareGroup(
   const group = requireName(name);
   const wanted = changes.map(settingOf);
   const settings = Object.assign({ ...await firstSettings(host, group) }, ...wanted);
-  const request = {
-    ...{ group, worker: host.newRequestId(), client: "kafka", topics: [], places: null },
-    ...{ fromEnd: true, settings, results: [], turn: 0, room: 0, roomBytes: 0, held: [] },
-    maxWaitMs: 0,
-  };
-  const bounds = { deadlineMs: REQUEST_MS };
-  await askHome(homesOf(host), homeOf(group), workMethod, request, bounds);
+  const worker = { group, worker: host.newRequestId(), client: "kafka", topics: [], places: null };
+  const request = { ...worker, ...NO_JOBS, fromEnd: true, settings, results: [], held: [] };
+  await askHome(homesOf(host), homeOf(group), workMethod, request, { deadlineMs: REQUEST_MS });
 }
 
 export function requireName(name: string): string {

@@ -7,7 +7,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { within } from "../../base/retry.ts";
 import type { TopicMetadata } from "../protocol/metadata.ts";
 import { AUTO_CREATE, topicOptionsMethod } from "../protocol/topic_options.ts";
-import { givenSettings, type TopicConfig, valueOf } from "./configs.ts";
+import { givenSettings, NO_CONFIG, type TopicConfig, valueOf } from "./configs.ts";
 import type { KafkaHost } from "./host.ts";
 
 type Options = ReadonlyMap<string, string>;
@@ -17,7 +17,6 @@ const ASK_MS = 3_000;
 const FRESH_MS = 2_000;
 /** Batches wait so long for settings at most: producing needs no manager. */
 const PATIENCE_MS = 250;
-const NONE: Options = new Map();
 
 export class TopicConfigs {
   private known: ReadonlyMap<string, Options> = new Map();
@@ -33,7 +32,7 @@ export class TopicConfigs {
   /** The settings of a topic as they are now. */
   async read({ name, settings }: TopicMetadata): Promise<TopicConfig> {
     await this.ask();
-    return { settings, options: this.known.get(name) ?? NONE };
+    return { settings, options: this.known.get(name) ?? NO_CONFIG.options };
   }
 
   /** Of topics that are missing, those that may be made because a client asks for them. */
@@ -64,7 +63,7 @@ export class TopicConfigs {
     if (this.host.clock.monotonicMs() - this.askedAtMs > FRESH_MS) void this.ask().catch(() => {});
     const options = this.known.get(topic);
     if (options === undefined) return null;
-    const config = { settings: { retentionBytes: 0, retentionMs: 0 }, options };
+    const config = { ...NO_CONFIG, options };
     return givenSettings(config).has(name) ? valueOf(config, name) : null;
   }
 

@@ -2,9 +2,15 @@
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName, limits } from "../../base/limits.ts";
-import { createConfiguredTopicMethod, createTopicMethod, type RequestOf } from "../protocol/mod.ts";
+import { createConfiguredTopicMethod, createTopicMethod } from "../protocol/mod.ts";
 import type { ClusterView } from "./cluster_view.ts";
-import { changedConfig, ConfigSource, describeSettings, NO_CONFIG } from "./configs.ts";
+import {
+  changedConfig,
+  ConfigSource,
+  describeSettings,
+  NO_CONFIG,
+  type TopicConfig,
+} from "./configs.ts";
 import { type Handler, type KafkaPeer, requireRight } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
@@ -35,14 +41,14 @@ export async function createTopic(
   { managers }: KafkaPeer,
   topic: NewTopic,
 ): Promise<void> {
-  const { options, ...request } = { requestId: newRequestId(), ...checked(topic) };
-  const { name } = request;
-  if (options.length === 0) {
-    return void await managers.request(createTopicMethod, request, CHANGE_MS);
-  }
-  await withOptions(`create topic ${name}`, options, () => {
-    return managers.request(createConfiguredTopicMethod, { ...request, options }, CHANGE_MS);
-  }, () => managers.request(createTopicMethod, request, CHANGE_MS));
+  const requestId = newRequestId();
+  const { partitions, config } = checked(topic);
+  const request = { requestId, name: topic.name, partitions, settings: config.settings };
+  const options = [...config.options].map(([name, value]) => ({ name, value }));
+  const both = () =>
+    managers.request(createConfiguredTopicMethod, { ...request, options }, CHANGE_MS);
+  const alone = () => managers.request(createTopicMethod, request, CHANGE_MS);
+  await withOptions(`create topic ${topic.name}`, options, both, alone);
 }
 
 /**
@@ -55,6 +61,7 @@ export async function withOptions(
   change: () => Promise<unknown>,
   without: () => Promise<unknown>,
 ): Promise<void> {
+  if (options.length === 0) return void await without();
   try {
     await change();
   } catch (thrown) {
@@ -69,7 +76,7 @@ export async function withOptions(
 /** A new topic in the managers' terms; throws {@link KafkaRefusal} for what cannot be had here. */
 function checked(
   { name, numPartitions, replicationFactor, assignments, configs }: NewTopic,
-): Omit<RequestOf<typeof createConfiguredTopicMethod>, "requestId"> {
+): { readonly partitions: number; readonly config: TopicConfig } {
   const act = `create topic ${isValidName(name) ? name : ""}`.trimEnd();
   refuseAssignments(act, assignments);
   const { partitionReplicas } = limits;
@@ -81,29 +88,19 @@ function checked(
   }
   const partitions = numPartitions === DEFAULT ? DEFAULT_PARTITIONS : numPartitions;
   requirePartitionCount(act, partitions, 1);
-  const { settings, options } = changedConfig(NO_CONFIG, configs);
-  return {
-    name,
-    partitions,
-    settings,
-    options: [...options].map(([name, value]) => ({ name, value })),
-  };
+  return { partitions, config: changedConfig(NO_CONFIG, configs) };
 }
 
 /** A new topic as the answer to its creation describes it. */
 function described(topic: NewTopic) {
-  const { partitions, settings, options } = checked(topic);
-  const set = new Map(options.map(({ name, value }) => [name, value]));
+  const { partitions, config } = checked(topic);
   return {
     numPartitions: partitions,
     replicationFactor: limits.partitionReplicas,
-    configs: describeSettings({ settings, options: set }).map(({ name, value, isDefault }) => ({
-      name,
-      value,
-      readOnly: false,
-      configSource: isDefault ? ConfigSource.default : ConfigSource.topic,
-      isSensitive: false,
-    })),
+    configs: describeSettings(config).map(({ name, value, isDefault }) => {
+      const configSource = isDefault ? ConfigSource.default : ConfigSource.topic;
+      return { name, value, readOnly: false, configSource, isSensitive: false };
+    }),
   };
 }
 
@@ -121,31 +118,34 @@ export function requirePartitionCount(act: string, count: number, least: number)
 
 export function createTopicsHandler(host: KafkaHost, view: ClusterView): Handler<"CreateTopics"> {
   return async ({ topics, validateOnly }, context) => {
-    const change = async ({ isDouble, ...topic }: ReturnType<typeof onceNamed>[number]) => {
-      if (isDouble) throw new KafkaRefusal(kafkaError.invalidRequest, "Duplicate topic name.");
+    const named = Map.groupBy(topics, ({ name }) => name);
+    const change = async (topic: NewTopic) => {
+      // The request does not say which of them is meant.
+      if (named.get(topic.name)!.length > 1) {
+        throw new KafkaRefusal(kafkaError.invalidRequest, "Duplicate topic name.");
+      }
       if (validateOnly) requireRight(context, "admin", topic.name);
       try {
         if (!validateOnly) return await createTopic(host, context.peer, topic);
         checked(topic);
       } catch (thrown) {
         // Programs that make sure of a topic rely on being told that it is there.
-        const mayKnow = thrown instanceof KafkaRefusal &&
-          context.peer.allows("admin", topic.name);
+        const mayKnow = thrown instanceof KafkaRefusal && context.peer.allows("admin", topic.name);
         if (mayKnow) await refuseExisting(view, topic.name);
         throw thrown;
       }
       await refuseExisting(view, topic.name);
     };
-    const outcomes = await outcomesOf(host.clock, onceNamed(topics), change, AT_ONCE);
+    const distinct = [...named.values()].map(([topic]) => topic);
+    const outcomes = await outcomesOf(host.clock, distinct, change, AT_ONCE);
     if (context.version < DESCRIBED_FROM) return { topics: outcomes };
-    const asked = new Map(topics.map((topic) => [topic.name, topic]));
     const made = validateOnly ? [] : outcomes.filter(isDone).map(({ name }) => name);
     const ids = await view.idsOf(made).catch(() => new Map<string, string>());
     return {
-      topics: outcomes.map((outcome) => ({
+      topics: outcomes.map((outcome, at) => ({
         ...outcome,
         topicId: ids.get(outcome.name) ?? NO_UUID,
-        ...(isDone(outcome) ? described(asked.get(outcome.name)!) : {}),
+        ...(isDone(outcome) ? described(distinct[at]) : {}),
       })),
     };
   };
@@ -159,12 +159,4 @@ async function refuseExisting(view: ClusterView, name: string): Promise<void> {
   const { topics: [known] } = await view.read([name]);
   if (known === undefined || !isValidName(name)) return;
   throw new TrilogError("topic_exists", `Cannot create topic ${name}: it exists`);
-}
-
-/** Topics that are named more than once in a request are refused, as it does not say which is meant. */
-function onceNamed(topics: readonly NewTopic[]): (NewTopic & { readonly isDouble: boolean })[] {
-  const counts = new Map<string, number>();
-  for (const { name } of topics) counts.set(name, (counts.get(name) ?? 0) + 1);
-  return [...new Map(topics.map((topic) => [topic.name, topic])).values()]
-    .map((topic) => ({ ...topic, isDouble: counts.get(topic.name)! > 1 }));
 }

@@ -42,6 +42,11 @@ function word(words: readonly string[], byDefault: string, documentation: string
   return { type: SettingType.text, byDefault, documentation, accepts };
 }
 
+/** A setting whose value is `value` here, whatever is accepted. */
+function fixed(kind: ReturnType<typeof int>, value: string, documentation: string): TopicSetting {
+  return { ...kind(value, documentation), holds: () => value };
+}
+
 /** `only`: where the other value would ask for what is not there. */
 function flag(byDefault: string, documentation: string, only?: "false"): TopicSetting {
   const accepts = (value: string) =>
@@ -54,12 +59,8 @@ function list(
   documentation: string,
   accepts: (item: string) => boolean,
 ): TopicSetting {
-  return {
-    type: SettingType.list,
-    byDefault,
-    documentation,
-    accepts: (value) => listOf(value).every(accepts),
-  };
+  const acceptsAll = (value: string) => listOf(value).every(accepts);
+  return { type: SettingType.list, byDefault, documentation, accepts: acceptsAll };
 }
 
 /** The items of a list, as Kafka writes it. */
@@ -72,6 +73,7 @@ const NO_TIERS = "There is no remote storage. " + KEPT_ONLY;
 const OF_SEGMENTS =
   "The segment that is being written is not compacted. It ends with this size or age, a mebibyte or a " +
   "second at least, and earlier where compaction or retention needs it.";
+const DURABLE = "Every message is on the disks of a majority before it is acknowledged.";
 const THROTTLED = "Replication is not throttled. " + KEPT_ONLY;
 const OLDER = "A setting of earlier versions of Kafka. " + KEPT_ONLY;
 
@@ -103,14 +105,8 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
     "false",
   ),
   "file.delete.delay.ms": long(0)("60000", KEPT_ONLY),
-  "flush.messages": {
-    ...long(1)("1", "Every message is on the disks of a majority before it is acknowledged."),
-    holds: () => "1",
-  },
-  "flush.ms": {
-    ...long(0)("0", "Every message is on the disks of a majority before it is acknowledged."),
-    holds: () => "0",
-  },
+  "flush.messages": fixed(long(1), "1", DURABLE),
+  "flush.ms": fixed(long(0), "0", DURABLE),
   "follower.replication.throttled.replicas": list("", THROTTLED, () => true),
   "index.interval.bytes": int(0)("4096", KEPT_ONLY),
   "leader.replication.throttled.replicas": list("", THROTTLED, () => true),
@@ -120,13 +116,11 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
     compactionDefaults["max.compaction.lag.ms"],
     "A compacted partition is compacted when a message has waited so long for that, however little is new.",
   ),
-  "max.decompressed.message.bytes": {
-    ...int(1)(
-      String(limits.recordBytes),
-      "The largest message with its key and headers, unpacked.",
-    ),
-    holds: () => String(limits.recordBytes),
-  },
+  "max.decompressed.message.bytes": fixed(
+    int(1),
+    String(limits.recordBytes),
+    "The largest message with its key and headers, unpacked.",
+  ),
   "max.message.bytes": {
     ...int(0)(
       String(limits.batchBytes),
@@ -160,10 +154,11 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
     compactionDefaults["min.compaction.lag.ms"],
     "Messages younger than this stay in a compacted topic, and so do those that they supersede.",
   ),
-  "min.insync.replicas": {
-    ...int(1, 2)("2", "Every message is on two of the three replicas before it is acknowledged."),
-    holds: () => "2",
-  },
+  "min.insync.replicas": fixed(
+    int(1, 2),
+    "2",
+    "Every message is on two of the three replicas before it is acknowledged.",
+  ),
   "preallocate": flag("false", KEPT_ONLY),
   "remote.copy.lag.bytes": long(-1)("-1", NO_TIERS),
   "remote.copy.lag.ms": long(-1)("0", NO_TIERS),
@@ -178,17 +173,15 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
     "-1",
     "How long messages are kept at least, in milliseconds; -1: always.",
   ),
-  "segment.bytes": int(1)(
-    compactionDefaults["segment.bytes"],
-    OF_SEGMENTS,
-  ),
+  "segment.bytes": int(1)(compactionDefaults["segment.bytes"], OF_SEGMENTS),
   "segment.index.bytes": int(4)("10485760", KEPT_ONLY),
   "segment.jitter.ms": long(0)("0", KEPT_ONLY),
   "segment.ms": long(1)(compactionDefaults["segment.ms"], OF_SEGMENTS),
-  "unclean.leader.election.enable": {
-    ...flag("false", "A replica that lacks acknowledged messages never leads."),
-    holds: () => "false",
-  },
+  "unclean.leader.election.enable": fixed(
+    flag,
+    "false",
+    "A replica that lacks acknowledged messages never leads.",
+  ),
 };
 
 /** Settings that Kafka no longer has, and that programs still give: shown only where they were given. */

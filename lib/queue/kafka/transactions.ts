@@ -19,12 +19,18 @@ import {
   transactionalIdsMethod,
 } from "../protocol/mod.ts";
 import type { Handler, Handlers, KafkaPeer } from "./dispatcher.ts";
-import { kafkaError, type KafkaErrorCode, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
-import { askFor, type GroupsHost, transactionErrorOf } from "./groups/host.ts";
+import { kafkaError, type KafkaErrorCode, KafkaRefusal } from "./error_codes.ts";
+import {
+  askFor,
+  groupErrorOf,
+  type GroupsHost,
+  topicsIn,
+  transactionErrorOf,
+} from "./groups/host.ts";
 import { listedBy } from "./groups/mod.ts";
 import type { KafkaHost } from "./host.ts";
 import { NamePattern } from "./name_pattern.ts";
-import { forParts, Stretch } from "./parts.ts";
+import { forParts } from "./parts.ts";
 
 /** Clients are to ask again where the last transaction is not closed everywhere after so long. */
 const CLOSING_MS = 1_500;
@@ -54,13 +60,8 @@ export function transactionHandlers(host: GroupsHost & KafkaHost): Handlers {
   };
 }
 
-async function codeOf(answer: Promise<unknown>, knowsFenced: boolean): Promise<KafkaErrorCode> {
-  try {
-    await answer;
-    return kafkaError.none;
-  } catch (thrown) {
-    return transactionErrorOf(thrown, knowsFenced);
-  }
+function codeOf(answer: Promise<unknown>, knowsFenced: boolean): Promise<KafkaErrorCode> {
+  return answer.then(() => kafkaError.none, (thrown) => transactionErrorOf(thrown, knowsFenced));
 }
 
 /** Clients without an end may ask for transactions: a line is written at most once in this time. */
@@ -108,12 +109,8 @@ function newProducerId(random: Random): number {
 
 function addPartitionsHandler(host: GroupsHost): Handler<"AddPartitionsToTxn"> {
   return async (request, { peer, version }) => {
-    const {
-      v3AndBelowTransactionalId: id,
-      v3AndBelowProducerId: producerId,
-      v3AndBelowProducerEpoch: producerEpoch,
-      v3AndBelowTopics: topics,
-    } = request;
+    const { v3AndBelowTransactionalId: id, v3AndBelowTopics: topics } = request;
+    const { v3AndBelowProducerId: producerId, v3AndBelowProducerEpoch: producerEpoch } = request;
     const answerWith = (codeFor: (topic: string) => KafkaErrorCode) => ({
       resultsByTopicV3AndBelow: topics.map(({ name, partitions }) => ({
         name,
@@ -165,11 +162,9 @@ async function describe(host: GroupsHost, peer: KafkaPeer, transactionalId: stri
   try {
     const id = transactionalId;
     const { ids: [known] } = await askFor(host, peer, homeOf(id), transactionalIdsMethod, { id });
-    if (known === undefined) {
-      return { ...nothing, errorCode: kafkaError.transactionalIdNotFound };
-    }
+    if (known === undefined) return { ...nothing, errorCode: kafkaError.transactionalIdNotFound };
     const { partitions, producerId, producerEpoch, timeoutMs, state, sinceMs } = known;
-    const topics = [...new Set(partitions.map(({ topic }) => topic))].map((topic) => ({
+    const topics = topicsIn(partitions).map((topic) => ({
       topic,
       partitions: partitions.filter((one) => one.topic === topic).map(({ partition }) => partition),
     }));
@@ -184,20 +179,8 @@ async function describe(host: GroupsHost, peer: KafkaPeer, transactionalId: stri
       topics,
     };
   } catch (thrown) {
-    const isTemporary = toTrilogError(thrown).retryable;
-    const errorCode = isTemporary ? kafkaError.coordinatorLoadInProgress : kafkaErrorOf(thrown);
-    return { ...nothing, errorCode };
+    return { ...nothing, errorCode: groupErrorOf(thrown, kafkaError.coordinatorLoadInProgress) };
   }
-}
-
-async function matching(
-  { clock }: GroupsHost,
-  pattern: NamePattern,
-  ids: readonly TransactionalId[],
-): Promise<TransactionalId[]> {
-  const matches = ({ id }: TransactionalId) => Promise.resolve(pattern.matches(id));
-  const verdicts = await forParts(new Stretch(clock), ids, matches);
-  return ids.filter((_, at) => verdicts[at]);
 }
 
 /** Clients ask all brokers and put the answers together: each lists its share. */
@@ -214,7 +197,9 @@ function listHandler(host: GroupsHost): Handler<"ListTransactions"> {
       const homes = Array.from({ length: HOMES }, (_, home) => idsAt(home));
       const nowMs = host.clock.wallMs();
       const all = (await Promise.all(homes)).flatMap(({ ids }) => ids);
-      const transactionStates = (transactionalIdPattern ? await matching(host, pattern, all) : all)
+      const matches = ({ id }: TransactionalId) => pattern.matches(id);
+      const verdicts = transactionalIdPattern ? await forParts(host.clock, all, matches) : null;
+      const transactionStates = all.filter((_, at) => verdicts?.[at] ?? true)
         .filter(({ id }) => alive.length === 0 || listedBy(id, alive).nodeId === self.nodeId)
         .filter(({ sinceMs, state }) =>
           durationFilter < 0 || (state === "open" && nowMs - sinceMs > durationFilter)

@@ -117,7 +117,8 @@ export class WireReader {
 export class WireWriter {
   private bytes = new Uint8Array(FIRST_BUFFER_BYTES);
   private view = viewOf(this.bytes);
-  private length = 0;
+  /** The first bytes are left for the length of the frame. */
+  private length = FRAME_LENGTH_BYTES;
   /** The frame up to the last call of {@link lasting}; the rest is in `bytes` from `restAt` on. */
   private readonly parts: Uint8Array[] = [];
   private restAt = 0;
@@ -171,7 +172,7 @@ export class WireWriter {
     this.restAt = this.length;
   }
 
-  /** Everything written, as a frame: the first four bytes must have been left for its length. */
+  /** Everything written, as a frame. */
   finishFrame(): Uint8Array {
     const rest = this.bytes.subarray(this.restAt, this.length);
     const frame = this.parts.length === 0 ? rest : concatBytes([...this.parts, rest], acquireBytes);

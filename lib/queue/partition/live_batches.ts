@@ -3,11 +3,10 @@
  * one begins where a batch begins; so each stands for whole batches.
  */
 
-import { patchBaseOffset, readBatchHeader } from "../batch/batch_header.ts";
+import { emptyBatch, patchBaseOffset, readBatchHeader } from "../batch/batch_header.ts";
 import { recordsAsStored, type StoredRecord } from "../batch/batch_reader.ts";
 import { BatchBuilder, RECORD_OVERHEAD_BYTES } from "../batch/batch_writer.ts";
 import type { Compression } from "../batch/compression.ts";
-import { emptyBatch } from "../batch/empty_batch.ts";
 import type { CommandOf } from "./commands.ts";
 
 /** Records of one batch, unpacked: they are compressed in one turn of the event loop. */

@@ -6,8 +6,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import type { ApiName } from "../../../lib/queue/kafka/messages/mod.ts";
-import { type Asked, RawKafkaClient } from "../kafka/client.ts";
+import type { ApiName, Asked } from "../../../lib/queue/kafka/messages/mod.ts";
+import { RawKafkaClient } from "../kafka/client.ts";
 import { newestOf, subscription } from "../kafka/groups/fixture.ts";
 import { homeOfMail } from "./mail_group.ts";
 import { WholeCluster } from "./whole_cluster.ts";

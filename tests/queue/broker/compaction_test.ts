@@ -1,9 +1,9 @@
 import { assert, assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { EMPTY_BYTES, utf8 } from "../../../lib/base/bytes.ts";
+import { emptyBatch } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsAsStored } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
-import { emptyBatch } from "../../../lib/queue/batch/empty_batch.ts";
 import { LiveBatches } from "../../../lib/queue/partition/live_batches.ts";
 import { Applier, batchOf } from "../partition/support.ts";
 import { CompactionWorld, type Message, settings } from "./compaction_world.ts";

@@ -6,9 +6,12 @@ import { Changes } from "../../../lib/base/changes.ts";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { patchBaseOffset, readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
+import {
+  emptyBatch,
+  patchBaseOffset,
+  readBatchHeader,
+} from "../../../lib/queue/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { emptyBatch } from "../../../lib/queue/batch/empty_batch.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { groupAnswer, type PartitionCommand } from "../../../lib/queue/partition/commands.ts";
 import type { RequestBounds } from "../../../lib/queue/client/access.ts";

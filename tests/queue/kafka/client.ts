@@ -2,16 +2,10 @@
 
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { FrameReader } from "../../../lib/queue/kafka/frame_reader.ts";
-import {
-  type KafkaResponseRead,
-  readResponse,
-  writeRequest,
-} from "../../../lib/queue/kafka/frames.ts";
-import type { ApiName, apis } from "../../../lib/queue/kafka/messages/mod.ts";
+import { readResponse, writeRequest } from "../../../lib/queue/kafka/frames.ts";
+import type { ApiName, Asked, KafkaResponseRead } from "../../../lib/queue/kafka/messages/mod.ts";
 import type { Socket, Sockets } from "../../../lib/consensus/net/socket.ts";
 import { connectTcp } from "../../../lib/consensus/net/tcp.ts";
-
-export type Asked<Name extends ApiName> = Parameters<(typeof apis)[Name]["request"]["write"]>[1];
 
 export class RawKafkaClient {
   private readonly reader: FrameReader;

@@ -4,8 +4,7 @@ import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
 import { readResponse, writeRequest } from "../../../lib/queue/kafka/frames.ts";
 import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire.ts";
 import { PEER } from "./peer.ts";
-import type { ApiName } from "../../../lib/queue/kafka/messages/mod.ts";
-import type { Asked } from "./client.ts";
+import type { ApiName, Asked } from "../../../lib/queue/kafka/messages/mod.ts";
 
 const header = { version: 0, correlationId: 7 };
 

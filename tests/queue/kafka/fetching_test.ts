@@ -10,10 +10,9 @@ import {
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
-import { fetchHandler } from "../../../lib/queue/kafka/fetching.ts";
+import { fetchHandler, UnreadAnswers } from "../../../lib/queue/kafka/fetching.ts";
 import type { KafkaHost } from "../../../lib/queue/kafka/host.ts";
 import type { KafkaRequest } from "../../../lib/queue/kafka/messages/mod.ts";
-import { UnreadAnswers } from "../../../lib/queue/kafka/unread_answers.ts";
 import { PartitionWorld } from "../broker/partition_world.ts";
 import { withClient } from "./world.ts";
 

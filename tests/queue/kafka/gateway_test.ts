@@ -8,12 +8,13 @@ import { batchesIn, recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { clientToken } from "../../../lib/consensus/net/keys.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { writeRequest } from "../../../lib/queue/kafka/frames.ts";
+import type { Asked } from "../../../lib/queue/kafka/messages/mod.ts";
 import { largeBatch, lineOf } from "../batch/large_batch.ts";
 import { fromBase64 } from "../batch/support.ts";
 import { REAL } from "../broker/cluster.ts";
 import { batchOf, batchOfBytes, sentBy } from "../partition/support.ts";
 import { root } from "../metadata/fixture.ts";
-import type { Asked, RawKafkaClient } from "./client.ts";
+import type { RawKafkaClient } from "./client.ts";
 import { KafkaWorld, withClient } from "./world.ts";
 import recorded from "../batch/recorded.json" with { type: "json" };
 

@@ -6,10 +6,9 @@ import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { readResponse, writeRequest } from "../../../lib/queue/kafka/frames.ts";
-import { loginHandlers } from "../../../lib/queue/kafka/login_handlers.ts";
-import type { ApiName } from "../../../lib/queue/kafka/messages/mod.ts";
+import { loginHandlers } from "../../../lib/queue/kafka/gateway.ts";
+import type { ApiName, Asked } from "../../../lib/queue/kafka/messages/mod.ts";
 import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire.ts";
-import type { Asked } from "./client.ts";
 import { loginAgainst, PEER } from "./peer.ts";
 
 const verifiers = verifiersOf("pencil", () => new Uint8Array(16));

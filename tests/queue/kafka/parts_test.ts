@@ -1,8 +1,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
-import { forParts, Stretch } from "../../../lib/queue/kafka/parts.ts";
-import { ProduceOrder } from "../../../lib/queue/kafka/produce_order.ts";
+import { forParts, ProduceOrder, Stretch } from "../../../lib/queue/kafka/parts.ts";
 
 const stretch = new Stretch(systemClock);
 

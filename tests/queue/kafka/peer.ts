@@ -4,7 +4,7 @@ import { systemClock } from "../../../lib/base/system_clock.ts";
 import { noUsers, type UserDirectory } from "../../../lib/consensus/net/credentials.ts";
 import type { KafkaPeer } from "../../../lib/queue/kafka/dispatcher.ts";
 import { Login } from "../../../lib/queue/kafka/login.ts";
-import { ProduceOrder } from "../../../lib/queue/kafka/produce_order.ts";
+import { ProduceOrder } from "../../../lib/queue/kafka/parts.ts";
 
 /** The server's side of a login against these users, with a nonce and a salt that never change. */
 export function loginAgainst(

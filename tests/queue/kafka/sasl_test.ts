@@ -5,7 +5,7 @@ import { displayText, utf8 } from "../../../lib/base/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { PasswordKeys, type ScramHash, verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { kafkaError, KafkaRefusal } from "../../../lib/queue/kafka/error_codes.ts";
-import { newExchange, type SaslOptions } from "../../../lib/queue/kafka/sasl.ts";
+import { mechanisms, type SaslOptions } from "../../../lib/queue/kafka/sasl.ts";
 
 const SALT = new Uint8Array(16).fill(7);
 const verifiers = verifiersOf("pencil", () => SALT);
@@ -18,7 +18,7 @@ const options: SaslOptions = {
 
 /** Logs in as a client would; returns whether the server has proved itself, and the user's name. */
 function logIn(hash: ScramHash, user: string, password: string, repeated = "") {
-  const exchange = newExchange(hash === "sha-256" ? "SCRAM-SHA-256" : "SCRAM-SHA-512", options);
+  const exchange = mechanisms[hash === "sha-256" ? "SCRAM-SHA-256" : "SCRAM-SHA-512"](options);
   const first = `n=${user.replaceAll("=", "=3D").replaceAll(",", "=2C")},r=client`;
   const challenge = displayText(exchange(utf8(`n,,${first}`)).answer);
   const [, nonce, salt, rounds] = /^r=([^,]+),s=([^,]+),i=(\d+)$/.exec(challenge)!;
@@ -45,7 +45,7 @@ for (const hash of ["sha-256", "sha-512"] as const) {
 }
 
 Deno.test("a user logs in by PLAIN", () => {
-  const logIn = (message: string) => newExchange("PLAIN", options)(utf8(message)).user;
+  const logIn = (message: string) => mechanisms["PLAIN"](options)(utf8(message)).user;
   assertEquals(logIn("\0a,b=c\0pencil"), "a,b=c");
   assertEquals(logIn("a,b=c\0a,b=c\0pencil"), "a,b=c");
   for (
@@ -60,7 +60,7 @@ Deno.test("whatever a client says instead is refused", () => {
   const parts = ["n,,", "n=a,", "r=x", "c=biws,", "p=AAAA", "y,", "=", ",", "\0", "\u00e9"];
   for (let round = 0; round < 3_000; round += 1) {
     const mechanism = random.pick(["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]);
-    const exchange = newExchange(mechanism, options);
+    const exchange = mechanisms[mechanism](options);
     const message = () => {
       const text = Array.from({ length: random.below(5) }, () => random.pick(parts)).join("");
       return random.chance(0.1) ? Uint8Array.of(0xff, 0xfe) : utf8(text);

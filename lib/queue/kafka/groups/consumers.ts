@@ -5,6 +5,7 @@
  */
 
 import { toTrilogError } from "../../../base/errors.ts";
+import { isValidName } from "../../../base/limits.ts";
 import { RecentMap } from "../../../base/lru.ts";
 import {
   type AssignedPartition,
@@ -17,18 +18,11 @@ import {
 } from "../../protocol/mod.ts";
 import { storedGroupName } from "../../protocol/group_names.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
-import { kafkaError, type KafkaErrorCode, kafkaErrorOf } from "../error_codes.ts";
+import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
+import { NamePattern } from "../name_pattern.ts";
 import { forParts, Stretch } from "../parts.ts";
-import {
-  type GroupsHost,
-  isGroupName,
-  isTemporary,
-  mayConsume,
-  REQUEST_MS,
-  viewOf,
-} from "./host.ts";
-import { type Subscription, Subscriptions } from "./subscriptions.ts";
+import { groupErrorOf, type GroupsHost, mayConsume, REQUEST_MS, topicsIn, viewOf } from "./host.ts";
 
 type Heartbeat = KafkaRequest<"ConsumerGroupHeartbeat">;
 type Answer = KafkaResponse<"ConsumerGroupHeartbeat">;
@@ -47,6 +41,12 @@ const ASSIGNORS: Readonly<Record<string, AssignmentStrategy>> = {
   uniform: "round_robin",
   range: "range",
 };
+
+interface Subscription {
+  readonly names: readonly string[];
+  /** Empty: none. */
+  readonly pattern: string;
+}
 
 /** What a member has said of its topics, and with which it is in its group. */
 interface Subscribed extends Subscription {
@@ -75,7 +75,7 @@ export class ConsumerMembers {
       : request.memberId;
     const beat = { ...request, memberId };
     const refusal = refusalOf(beat);
-    if (refusal !== null) return answerTo(beat, refusal, MESSAGES.get(refusal));
+    if (refusal !== null) return refusal;
     try {
       return await this.take(beat, context);
     } catch (thrown) {
@@ -89,11 +89,8 @@ export class ConsumerMembers {
     member: string,
     { peer }: RequestContext,
   ): Promise<ReadonlyMap<string, AssignedPartition>> {
-    const { partitions } = await peer.groups.request(
-      groupHeartbeatMethod,
-      { ...QUESTION, group, member },
-      REQUEST_MS,
-    );
+    const question = { ...QUESTION, group, member };
+    const { partitions } = await peer.groups.request(groupHeartbeatMethod, question, REQUEST_MS);
     return new Map(partitions.map((one) => [`${one.topic}/${one.partition}`, one]));
   }
 
@@ -112,9 +109,7 @@ export class ConsumerMembers {
     if (refusal !== null) return refusal;
     const question = questionOf(beat);
     let assigned = await groups.request(groupHeartbeatMethod, question, REQUEST_MS);
-    const ids = await this.host.topicIds.idsOf([
-      ...new Set(assigned.partitions.map(({ topic }) => topic)),
-    ]);
+    const ids = await this.host.topicIds.idsOf(topicsIn(assigned.partitions));
     if (beat.topicPartitions !== null) {
       const owned = new Set(
         beat.topicPartitions.flatMap(({ topicId, partitions }) =>
@@ -202,10 +197,6 @@ export class ConsumerMembers {
   }
 }
 
-const MESSAGES: ReadonlyMap<number, string> = new Map([
-  [kafkaError.unsupportedAssignor, "The assignors are uniform and range."],
-]);
-
 /** A heartbeat that releases nothing, and is answered at once. */
 const QUESTION = { generation: 0, released: [], maxWaitMs: 0, instance: null } as const;
 
@@ -213,13 +204,14 @@ function questionOf({ groupId: group, memberId: member, instanceId: instance }: 
   return { ...QUESTION, group, member, instance };
 }
 
-function refusalOf(beat: Heartbeat): KafkaErrorCode | null {
-  if (!isGroupName(beat.groupId)) return kafkaError.invalidGroupId;
-  const assignor = beat.serverAssignor ?? "uniform";
-  if (!Object.hasOwn(ASSIGNORS, assignor)) return kafkaError.unsupportedAssignor;
+function refusalOf(beat: Heartbeat): Answer | null {
+  if (!isValidName(beat.groupId)) return answerTo(beat, kafkaError.invalidGroupId);
+  if (!Object.hasOwn(ASSIGNORS, beat.serverAssignor ?? "uniform")) {
+    return answerTo(beat, kafkaError.unsupportedAssignor, "The assignors are uniform and range.");
+  }
   const isMember = /^[!-~]{1,249}$/.test(beat.memberId) && beat.memberEpoch >= PAUSES;
-  const isPlace = beat.instanceId === null || isGroupName(beat.instanceId);
-  return isMember && isPlace ? null : kafkaError.invalidRequest;
+  const isPlace = beat.instanceId === null || isValidName(beat.instanceId);
+  return isMember && isPlace ? null : answerTo(beat, kafkaError.invalidRequest);
 }
 
 function answerTo(
@@ -231,14 +223,17 @@ function answerTo(
   return { errorCode, errorMessage, memberId, memberEpoch, heartbeatIntervalMs, assignment: null };
 }
 
-function codeOf(thrown: unknown): KafkaErrorCode {
-  if (isTemporary(thrown)) return kafkaError.coordinatorLoadInProgress;
-  const { code } = toTrilogError(thrown);
-  // A member that is none any more joins again.
-  if (code === "no_such_member" || code === "no_such_group") return kafkaError.unknownMemberId;
-  if (code === "fenced") return kafkaError.unreleasedInstanceId;
-  if (code === "too_many_groups") return kafkaError.groupMaxSizeReached;
-  return kafkaErrorOf(thrown);
+function codeOf(
+  thrown: unknown,
+  noGroup: KafkaErrorCode = kafkaError.unknownMemberId,
+): KafkaErrorCode {
+  return groupErrorOf(thrown, kafkaError.coordinatorLoadInProgress, {
+    // A member that is none any more joins again.
+    no_such_member: kafkaError.unknownMemberId,
+    no_such_group: noGroup,
+    fenced: kafkaError.unreleasedInstanceId,
+    too_many_groups: kafkaError.groupMaxSizeReached,
+  });
 }
 
 /** For groups whose members divide partitions among themselves, clients ask DescribeGroups. */
@@ -252,15 +247,11 @@ export function consumerGroupDescribeHandler(host: GroupsHost): Handler<"Consume
       if (isOther) return undescribed(groupId, kafkaError.groupIdNotFound);
       return await describedGroup(host, groupId, found);
     } catch (thrown) {
-      const { code } = toTrilogError(thrown);
-      return undescribed(
-        groupId,
-        code === "no_such_group" ? kafkaError.groupIdNotFound : codeOf(thrown),
-      );
+      return undescribed(groupId, codeOf(thrown, kafkaError.groupIdNotFound));
     }
   };
   return async ({ groupIds }) => ({
-    groups: await forParts(new Stretch(host.clock), [...new Set(groupIds)], describe),
+    groups: await forParts(host.clock, [...new Set(groupIds)], describe),
   });
 }
 type Described = KafkaResponse<"ConsumerGroupDescribe">["groups"][number];
@@ -275,7 +266,7 @@ async function describedGroup(
   groupId: string,
   { group, members, partitions }: GroupDescription,
 ): Promise<Described> {
-  const ids = await topicIds.idsOf([...new Set(partitions.map(({ topic }) => topic))]);
+  const ids = await topicIds.idsOf(topicsIn(partitions));
   const assignment = (isMeant: (one: GroupDescription["partitions"][number]) => boolean) => ({
     topicPartitions: [...Map.groupBy(partitions.filter(isMeant), ({ topic }) => topic)]
       .flatMap(([topicName, places]) => {
@@ -302,4 +293,57 @@ async function describedGroup(
       targetAssignment: assignment(({ target }) => target === id),
     })),
   };
+}
+
+/** New topics are noticed after this time. */
+const LIST_MS = 1_000;
+const MOST_PATTERNS = 100;
+
+interface Matching {
+  readonly pattern: NamePattern;
+  /** Of the topics that were there at the last look. */
+  verdicts: ReadonlyMap<string, boolean>;
+}
+
+/**
+ * What consumers of KIP-848 subscribe to: names, and a pattern. The home of a group knows names only, so
+ * the broker that gets a member's heartbeats keeps its pattern, and matches it.
+ */
+class Subscriptions {
+  private readonly patterns = new RecentMap<string, Matching>(MOST_PATTERNS);
+  /** One list serves all members. */
+  private list: { readonly untilMs: number; readonly names: Promise<readonly string[]> } | null =
+    null;
+
+  constructor(private readonly host: Pick<GroupsHost, "clock" | "topicIds">) {}
+
+  /** Sorted. A pattern passes over topics that the client may not consume, as in Kafka. */
+  async topicsOf({ names, pattern }: Subscription, { peer }: RequestContext): Promise<string[]> {
+    const matched = pattern === "" ? [] : await this.matched(pattern);
+    const allowed = matched.filter((name) => peer.allows("consume", name));
+    return [...new Set([...names, ...allowed])].sort();
+  }
+
+  private async matched(text: string): Promise<string[]> {
+    const matching = this.patterns.get(text) ??
+      { pattern: new NamePattern(text), verdicts: new Map<string, boolean>() };
+    this.patterns.set(text, matching);
+    const names = await this.allNames();
+    const stretch = new Stretch(this.host.clock);
+    const verdicts = new Map<string, boolean>();
+    for (const name of names) {
+      if (stretch.leftMs <= 0) await stretch.pause();
+      verdicts.set(name, matching.verdicts.get(name) ?? matching.pattern.matches(name));
+    }
+    matching.verdicts = verdicts;
+    return names.filter((name) => verdicts.get(name));
+  }
+
+  private allNames(): Promise<readonly string[]> {
+    const nowMs = this.host.clock.monotonicMs();
+    if (this.list === null || nowMs >= this.list.untilMs) {
+      this.list = { untilMs: nowMs + LIST_MS, names: this.host.topicIds.allNames() };
+    }
+    return this.list.names;
+  }
 }

@@ -1,13 +1,14 @@
 /** Reads the committed offsets of consumer groups. */
 
+import { isValidName } from "../../../base/limits.ts";
 import { storedGroupName } from "../../protocol/group_names.ts";
 import { keptOffsetMethod } from "../../protocol/mod.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError } from "../error_codes.ts";
 import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
-import { forPartitions, forParts, Stretch } from "../parts.ts";
+import { forPartitions, forParts } from "../parts.ts";
 import { underNames } from "../topic_ids.ts";
-import { type GroupsHost, isGroupName, mayConsume, REQUEST_MS, viewOf } from "./host.ts";
+import { type GroupsHost, mayConsume, REQUEST_MS, viewOf } from "./host.ts";
 import { forRequest, IDS_FROM, partitionError, type Partitions } from "./offsets.ts";
 
 const NO_OFFSET = -1;
@@ -32,13 +33,13 @@ interface Found {
 }
 
 export function offsetFetchHandler(host: GroupsHost): Handler<"OffsetFetch"> {
-  return async ({ groupId, topics, groups, requireStable }, { version, peer, ...rest }) => {
-    const context = { ...rest, version, peer, requireStable };
-    const { signal } = peer;
+  return async ({ groupId, topics, groups, requireStable }, asked) => {
+    const context = { ...asked, requireStable };
+    const { version, peer: { signal } } = asked;
     if (version < SEVERAL_FROM) return await offsetsOf(host, groupId, topics, context);
     // Each is answered once: it may have offsets in every partition that there is.
     const wanted = [...new Map(groups.map((group) => [group.groupId, group])).values()];
-    const found = await forParts(new Stretch(host.clock), wanted, async (group) => {
+    const found = await forParts(host.clock, wanted, async (group) => {
       const { groupId, topics } = group;
       const answer = version < IDS_FROM
         ? await offsetsOf(host, groupId, topics, context)
@@ -73,10 +74,7 @@ async function offsetsById(
     ({ errorCode } = found);
     return found.topics;
   };
-  const refuse = ({ name, partitionIndexes }: WantedTopic): FoundTopic => ({
-    name,
-    partitions: partitionIndexes.map((index) => noOffset(index, kafkaError.unknownTopicId)),
-  });
+  const refuse = (topic: WantedTopic) => withoutOffsets(topic, kafkaError.unknownTopicId);
   const found = await underNames(host.topicIds, topics, answer, refuse);
   return { errorCode, topics: found };
 }
@@ -89,7 +87,7 @@ async function offsetsOf(
   context: FetchContext,
 ): Promise<Found> {
   const groupId = storedGroupName(group) ?? "";
-  const view = isGroupName(groupId) ? await viewOf(host, groupId) : undefined;
+  const view = isValidName(groupId) ? await viewOf(host, groupId) : undefined;
   const errorCode = view === undefined
     ? kafkaError.invalidGroupId
     : view === null
@@ -98,21 +96,12 @@ async function offsetsOf(
   const known = view?.topics.filter((topic) => mayConsume(context, [topic])) ?? [];
   const topics = wanted ?? await allPartitions(host, known);
   if (!view || view.state === "dead") {
-    return {
-      errorCode,
-      topics: topics.map(({ name, partitionIndexes }) => ({
-        name,
-        partitions: partitionIndexes.map((index) => noOffset(index, errorCode)),
-      })),
-    };
+    return { errorCode, topics: topics.map((topic) => withoutOffsets(topic, errorCode)) };
   }
   // From now on no member of an earlier generation moves what this one begins with.
   const isActive = view.members.length > 0 && view.protocolType !== "trilog";
-  const request = {
-    group: groupId,
-    born: view.born,
-    generation: isActive ? view.generation : null,
-  };
+  const generation = isActive ? view.generation : null;
+  const request = { group: groupId, born: view.born, generation };
   const queue = forRequest(host.queue);
   const named = topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions }));
   const found = await forPartitions(host.clock, named, async (index, { name }) => {
@@ -137,6 +126,10 @@ function noOffset(partitionIndex: number, errorCode: number): FetchedPartition {
   return { partitionIndex, committedOffset: NO_OFFSET, metadata: "", errorCode };
 }
 
+function withoutOffsets({ name, partitionIndexes }: WantedTopic, errorCode: number): FoundTopic {
+  return { name, partitions: partitionIndexes.map((index) => noOffset(index, errorCode)) };
+}
+
 async function readOne(
   queue: Partitions,
   topic: string,
@@ -145,24 +138,19 @@ async function readOne(
   { requireStable }: FetchContext,
 ): Promise<FetchedPartition> {
   try {
-    const { offset, metadata, undecided, leaderEpoch } = await queue.partitionRequest(
-      topic,
-      partitionIndex,
-      keptOffsetMethod,
-      request,
-      { deadlineMs: REQUEST_MS, group: request.group },
-    );
+    const bounds = { deadlineMs: REQUEST_MS, group: request.group };
+    const { offset, metadata, undecided, leaderEpoch } = await queue
+      .partitionRequest(topic, partitionIndex, keptOffsetMethod, request, bounds);
     if (undecided && requireStable) {
       return noOffset(partitionIndex, kafkaError.unstableOffsetCommit);
     }
     if (offset === null) return noOffset(partitionIndex, kafkaError.none);
-    // Kafka returns an empty remark where there was none.
-    const remark = metadata ?? "";
     return {
       partitionIndex,
       committedOffset: offset,
       committedLeaderEpoch: leaderEpoch ?? -1,
-      metadata: remark,
+      // Kafka returns empty metadata where there was none.
+      metadata: metadata ?? "",
       errorCode: kafkaError.none,
     };
   } catch (thrown) {
@@ -174,7 +162,7 @@ async function readOne(
 }
 
 async function allPartitions(host: GroupsHost, topics: readonly string[]) {
-  return await forParts(new Stretch(host.clock), topics, async (name) => {
+  return await forParts(host.clock, topics, async (name) => {
     const { partitions } = await host.queue.topic(name);
     return { name, partitionIndexes: partitions.map(({ partition }) => partition) };
   });

@@ -1,12 +1,10 @@
 /** What the handlers of groups and transactions need of their broker, and what they share. */
 
-import { isValidName, limits } from "../../../base/limits.ts";
 import { askerOf } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import { askHome, type HomesAccess, isWithoutHomes } from "../../client/homes.ts";
 import {
   type Asker,
-  type KafkaGroupRefusal,
   kafkaGroupsMethod,
   type KafkaGroupView,
   type Method,
@@ -15,7 +13,7 @@ import type { KafkaPeer, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode, kafkaErrorOf } from "../error_codes.ts";
 import type { KafkaHost } from "../host.ts";
 import type { TopicIds } from "../topic_ids.ts";
-import { toTrilogError } from "../../../base/errors.ts";
+import { type ErrorCode, toTrilogError } from "../../../base/errors.ts";
 
 /** A broker as Kafka clients see it. */
 export interface CoordinatorNode {
@@ -76,7 +74,17 @@ export async function askCoordinator<Request, Answer>(
 
 /** Whether a failure may be over when the client asks again. */
 export function isTemporary(thrown: unknown): boolean {
-  return thrown instanceof Error && "retryable" in thrown && thrown.retryable === true;
+  return toTrilogError(thrown).retryable;
+}
+
+/** `kafkaErrorOf` for an api with codes of its `own`; `later` is that for what is temporary. */
+export function groupErrorOf(
+  thrown: unknown,
+  later: KafkaErrorCode,
+  own: Partial<Record<ErrorCode, KafkaErrorCode>> = {},
+): KafkaErrorCode {
+  const { code, retryable } = toTrilogError(thrown);
+  return own[code] ?? (retryable ? later : kafkaErrorOf(thrown));
 }
 
 export async function viewOf(host: GroupsHost, group: string): Promise<KafkaGroupView | null> {
@@ -92,44 +100,17 @@ export function mayConsume({ peer }: RequestContext, topics: readonly string[]):
   return topics.every((topic) => peer.allows("consume", topic));
 }
 
-/** Whether the managers could have a group under this name: see `group_names.ts`. */
-export function isGroupName(name: string): boolean {
-  return isValidName(name) && name.length <= limits.nameCharacters;
-}
-
-/**
- * The generation that a member names, for the managers. One that lost its generation names -1 until it
- * has joined again: 0 is no group's, so the managers tell a member that is late from one that is unknown,
- * which would give up its identity.
- */
-export function presentOrNone(generationId: number): number {
-  return Math.max(0, generationId);
-}
-
-const codes: Readonly<Record<KafkaGroupRefusal, KafkaErrorCode>> = {
-  none: kafkaError.none,
-  unknown_member: kafkaError.unknownMemberId,
-  illegal_generation: kafkaError.illegalGeneration,
-  rebalance_in_progress: kafkaError.rebalanceInProgress,
-  inconsistent_protocol: kafkaError.inconsistentGroupProtocol,
-  fenced_instance: kafkaError.fencedInstanceId,
-  group_full: kafkaError.groupMaxSizeReached,
-};
-
-/** The error code of what a manager said; null: it said nothing. */
-export function codeOf(refusal: KafkaGroupRefusal | undefined): KafkaErrorCode {
-  return refusal === undefined ? kafkaError.coordinatorNotAvailable : codes[refusal];
-}
-
 /** Why a transaction does not go on. `knowsFenced`: the client's version has the code for that. */
 export function transactionErrorOf(thrown: unknown, knowsFenced: boolean): KafkaErrorCode {
-  const { code, retryable } = toTrilogError(thrown);
-  if (code === "producer_fenced") {
-    return knowsFenced ? kafkaError.producerFenced : kafkaError.invalidProducerEpoch;
-  }
-  if (code === "no_such_producer") return kafkaError.invalidProducerIdMapping;
-  if (code === "not_authorized" || isWithoutHomes(thrown)) {
-    return kafkaError.transactionalIdAuthorizationFailed;
-  }
-  return retryable ? kafkaError.concurrentTransactions : kafkaErrorOf(thrown);
+  if (isWithoutHomes(thrown)) return kafkaError.transactionalIdAuthorizationFailed;
+  return groupErrorOf(thrown, kafkaError.concurrentTransactions, {
+    producer_fenced: knowsFenced ? kafkaError.producerFenced : kafkaError.invalidProducerEpoch,
+    no_such_producer: kafkaError.invalidProducerIdMapping,
+    not_authorized: kafkaError.transactionalIdAuthorizationFailed,
+  });
+}
+
+/** The topics of these partitions, each once. */
+export function topicsIn(places: readonly { readonly topic: string }[]): string[] {
+  return [...new Set(places.map(({ topic }) => topic))];
 }

@@ -1,7 +1,7 @@
 /** Members of consumer groups: what they ask for goes to the leading manager. */
 
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
-import { limits } from "../../../base/limits.ts";
+import { isValidName, limits } from "../../../base/limits.ts";
 import { RecentMap } from "../../../base/lru.ts";
 import {
   joinKafkaGroupMethod,
@@ -10,21 +10,15 @@ import {
   kafkaHeartbeatMethod,
   type KafkaHeartbeatRequest,
   leaveKafkaGroupMethod,
+  type Method,
   syncKafkaGroupMethod,
 } from "../../protocol/mod.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
-import type { KafkaRequest, KafkaResponse } from "../messages/mod.ts";
-import type { MemberRights } from "./rights.ts";
-import {
-  askCoordinator,
-  codeOf,
-  type GroupsHost,
-  isGroupName,
-  mayConsume,
-  presentOrNone,
-} from "./host.ts";
+import type { KafkaRequest } from "../messages/mod.ts";
+import type { MembersHost, NamedMember } from "./rights.ts";
+import { askCoordinator, type GroupsHost, mayConsume } from "./host.ts";
 
 /** A manager holds a join back for this long; then it is repeated, as a sign that the client lives. */
 const LONGEST_HOLD_MS = 2_000;
@@ -38,36 +32,43 @@ const MOST_PROTOCOLS = 64;
 /** From this version on a client joins with an id that it was given before. */
 const ID_REQUIRED_FROM = 4;
 
+const codes: Readonly<Record<KafkaGroupRefusal, KafkaErrorCode>> = {
+  none: kafkaError.none,
+  unknown_member: kafkaError.unknownMemberId,
+  illegal_generation: kafkaError.illegalGeneration,
+  rebalance_in_progress: kafkaError.rebalanceInProgress,
+  inconsistent_protocol: kafkaError.inconsistentGroupProtocol,
+  fenced_instance: kafkaError.fencedInstanceId,
+  group_full: kafkaError.groupMaxSizeReached,
+};
+
+/** The error code of what the coordinator said; undefined: it said nothing. */
+function codeOf(refusal: KafkaGroupRefusal | undefined): KafkaErrorCode {
+  return refusal === undefined ? kafkaError.coordinatorNotAvailable : codes[refusal];
+}
+
 /** The error code for a join that no group could take. */
 function faultOfJoin({ groupId, sessionTimeoutMs, protocols }: KafkaRequest<"JoinGroup">): number {
-  if (!isGroupName(groupId)) return kafkaError.invalidGroupId;
+  if (!isValidName(groupId)) return kafkaError.invalidGroupId;
   if (sessionTimeoutMs < SHORTEST_SESSION_MS || sessionTimeoutMs > LONGEST_SESSION_MS) {
     return kafkaError.invalidSessionTimeout;
   }
-  if (protocols.length > MOST_PROTOCOLS) {
-    return kafkaError.inconsistentGroupProtocol;
-  }
+  if (protocols.length > MOST_PROTOCOLS) return kafkaError.inconsistentGroupProtocol;
   // The managers would refuse it, and there may be a million topics in it.
   const saidBytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0);
   if (saidBytes > limits.kafkaGroupBytes) return kafkaError.groupMaxSizeReached;
   return kafkaError.none;
 }
 
-export function joinGroupHandler(host: GroupsHost, rights: MemberRights): Handler<"JoinGroup"> {
+export function joinGroupHandler(host: MembersHost): Handler<"JoinGroup"> {
+  const { rights } = host;
   const issued = new RecentMap<string, true>(MOST_ISSUED);
   return async (request, context) => {
     const { version, clientId, peer } = context;
     const { groupId, sessionTimeoutMs, rebalanceTimeoutMs, groupInstanceId } = request;
-    const refuse = (
-      errorCode: number,
-      memberId = request.memberId,
-    ): KafkaResponse<"JoinGroup"> => ({
-      errorCode,
-      protocolName: "",
-      leader: "",
-      memberId,
-      members: [],
-    });
+    const refuse = (errorCode: number, memberId = request.memberId) => {
+      return { errorCode, protocolName: "", leader: "", memberId, members: [] };
+    };
     const fault = faultOfJoin(request);
     if (fault !== kafkaError.none) return refuse(fault);
     const topics = request.protocols.flatMap(({ metadata }) =>
@@ -95,12 +96,12 @@ export function joinGroupHandler(host: GroupsHost, rights: MemberRights): Handle
       rebalanceTimeoutMs: rebalanceTimeoutMs < 0 ? sessionTimeoutMs : rebalanceTimeoutMs,
       protocolType: request.protocolType,
       protocols: request.protocols,
-      maxWaitMs: holdMs(sessionTimeoutMs),
+      maxWaitMs: Math.min(LONGEST_HOLD_MS, Math.floor(sessionTimeoutMs / 3)),
     };
     const answer = await untilAnswered(host, peer.signal, joinKafkaGroupMethod, join);
     if (answer === null || answer.pending) {
       // A client that asks again gets another id: this one must not be waited for.
-      if (join.isNew) void leave(host, groupId, member);
+      if (join.isNew) void leave(host, groupId, [{ id: member, instance: null }]).catch(() => {});
       return refuse(kafkaError.coordinatorNotAvailable);
     }
     if (answer.refusal !== "none") return refuse(codeOf(answer.refusal));
@@ -113,11 +114,12 @@ export function joinGroupHandler(host: GroupsHost, rights: MemberRights): Handle
       protocolName: answer.protocol,
       leader: answer.leader,
       memberId: member,
-      members: answer.members.map(({ id, instance, metadata }) => ({
-        memberId: id,
-        groupInstanceId: instance,
-        metadata,
-      })),
+      members: answer.members
+        .map(({ id, instance, metadata }) => ({
+          memberId: id,
+          groupInstanceId: instance,
+          metadata,
+        })),
     };
   };
 }
@@ -127,26 +129,26 @@ type Naming = KafkaRequest<"Heartbeat">;
 
 /** Has `ask` ask the coordinator for a member, where the client may speak for that one. */
 async function asMember<Answer extends { readonly refusal: KafkaGroupRefusal }>(
-  rights: MemberRights,
+  { rights }: MembersHost,
   { groupId: group, generationId, memberId: member, groupInstanceId: instance }: Naming,
   context: RequestContext,
   ask: (named: Omit<KafkaHeartbeatRequest, "commits">) => Promise<Answer | null>,
 ): Promise<{ readonly errorCode: KafkaErrorCode; readonly answer: Answer | null }> {
-  if (!isGroupName(group)) return { errorCode: kafkaError.invalidGroupId, answer: null };
+  if (!isValidName(group)) return { errorCode: kafkaError.invalidGroupId, answer: null };
   const errorCode = await rights.refusal(context, group, [{ id: member, instance }]);
   if (errorCode !== kafkaError.none) return { errorCode, answer: null };
-  const answer = await ask({ group, generation: presentOrNone(generationId), member, instance });
+  // A member that lost its generation names -1 until it has joined again. 0 is no group's, so the
+  // coordinator tells a member that is late from one that is unknown, which would give up its identity.
+  const answer = await ask({ group, generation: Math.max(0, generationId), member, instance });
   if (answer?.refusal === "none") rights.speaksFor(context.peer, group, { id: member, instance });
   return { errorCode: codeOf(answer?.refusal), answer };
 }
 
-export function syncGroupHandler(host: GroupsHost, rights: MemberRights): Handler<"SyncGroup"> {
+export function syncGroupHandler(host: MembersHost): Handler<"SyncGroup"> {
   return async (request, context) => {
-    const { errorCode, answer } = await asMember(rights, request, context, async (named) => {
-      const assignments = request.assignments.map(({ memberId: member, assignment }) => ({
-        member,
-        assignment,
-      }));
+    const { errorCode, answer } = await asMember(host, request, context, async (named) => {
+      const assignments = request.assignments
+        .map(({ memberId: member, assignment }) => ({ member, assignment }));
       const sync = { ...named, assignments, maxWaitMs: LONGEST_HOLD_MS };
       const answer = await untilAnswered(host, context.peer.signal, syncKafkaGroupMethod, sync);
       return answer?.pending ? null : answer;
@@ -159,40 +161,31 @@ export function syncGroupHandler(host: GroupsHost, rights: MemberRights): Handle
 
 /** A member's sign of life. `commits`: it asks whether it may commit offsets. */
 export function heartbeat(
-  host: GroupsHost,
-  rights: MemberRights,
+  host: MembersHost,
   request: Naming,
   context: RequestContext,
   commits: boolean,
 ) {
-  return asMember(rights, request, context, (named) => {
+  return asMember(host, request, context, (named) => {
     return askCoordinator(host, kafkaHeartbeatMethod, { ...named, commits });
   });
 }
 
-export function leaveGroupHandler(host: GroupsHost, rights: MemberRights): Handler<"LeaveGroup"> {
+export function leaveGroupHandler(host: MembersHost): Handler<"LeaveGroup"> {
   return async ({ groupId, memberId, members }, context) => {
-    const { version } = context;
-    const leaving = version < 3
-      ? [{ memberId, groupInstanceId: null }]
-      : members.map(({ memberId, groupInstanceId }) => ({ memberId, groupInstanceId }));
+    const isOne = context.version < 3;
+    const leaving = isOne ? [{ memberId, groupInstanceId: null }] : members;
     // Each is looked for among the members of the group.
-    const isPossible = isGroupName(groupId) && leaving.length <= limits.groupMembers;
+    const isPossible = isValidName(groupId) && leaving.length <= limits.groupMembers;
     if (!isPossible) return { errorCode: kafkaError.unknownMemberId, members: [] };
-    const named = leaving.map(({ memberId, groupInstanceId }) => ({
-      id: memberId,
-      instance: groupInstanceId,
-    }));
-    const refusal = await rights.refusal(context, groupId, named);
+    const named = leaving.map((one) => ({ id: one.memberId, instance: one.groupInstanceId }));
+    const refusal = await host.rights.refusal(context, groupId, named);
     if (refusal !== kafkaError.none) return { errorCode: refusal, members: [] };
-    const answer = await askCoordinator(host, leaveKafkaGroupMethod, {
-      group: groupId,
-      members: named,
-    });
+    const answer = await leave(host, groupId, named);
     if (answer === null) return { errorCode: kafkaError.coordinatorNotAvailable, members: [] };
     const errorCodes = answer.refusals.map(codeOf);
     return {
-      errorCode: version < 3 ? errorCodes[0] : kafkaError.none,
+      errorCode: isOne ? errorCodes[0] : kafkaError.none,
       members: leaving.map((member, at) => ({ ...member, errorCode: errorCodes[at] })),
     };
   };
@@ -200,14 +193,12 @@ export function leaveGroupHandler(host: GroupsHost, rights: MemberRights): Handl
 
 /** Repeats a request that waits for other members, while the client is there. */
 async function untilAnswered<
-  Request extends { readonly maxWaitMs: number },
-  Answer extends {
-    readonly pending: boolean;
-  },
+  Request extends { maxWaitMs: number },
+  Answer extends { pending: boolean },
 >(
   host: GroupsHost,
   signal: AbortSignal,
-  method: Parameters<typeof askCoordinator<Request, Answer>>[1],
+  method: Method<Request, Answer>,
   request: Request,
 ): Promise<Answer | null> {
   for (;;) {
@@ -216,13 +207,8 @@ async function untilAnswered<
   }
 }
 
-async function leave(host: GroupsHost, group: string, id: string): Promise<void> {
-  const members = [{ id, instance: null }];
-  await askCoordinator(host, leaveKafkaGroupMethod, { group, members }).catch(() => null);
-}
-
-function holdMs(sessionTimeoutMs: number): number {
-  return Math.min(LONGEST_HOLD_MS, Math.floor(sessionTimeoutMs / 3));
+function leave(host: GroupsHost, group: string, members: readonly NamedMember[]) {
+  return askCoordinator(host, leaveKafkaGroupMethod, { group, members });
 }
 
 /** As Kafka makes them: what the client calls itself, and something that is never made again. */

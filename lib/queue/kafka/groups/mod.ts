@@ -7,12 +7,12 @@ import { partitionOfKey } from "../../batch/murmur2.ts";
 import { shownGroupName, storedGroupName } from "../../protocol/group_names.ts";
 import { deleteGroupMethod, kafkaGroupsMethod, type KafkaGroupView } from "../../protocol/mod.ts";
 import type { Handler, Handlers, RequestContext } from "../dispatcher.ts";
-import { kafkaError, kafkaErrorOf } from "../error_codes.ts";
-import { forParts, Stretch } from "../parts.ts";
+import { kafkaError } from "../error_codes.ts";
+import { forParts } from "../parts.ts";
 import {
   askCoordinator,
+  groupErrorOf,
   type GroupsHost,
-  isTemporary,
   type LivingNode,
   REQUEST_MS,
 } from "./host.ts";
@@ -23,24 +23,19 @@ import { MemberRights } from "./rights.ts";
 import { offsetCommitHandler, offsetDeleteHandler } from "./offsets.ts";
 import { transactionalOffsetsHandler } from "./transactional_offsets.ts";
 
-export type { GroupsHost } from "./host.ts";
-
-export function groupHandlers(host: GroupsHost): Handlers {
-  const rights = new MemberRights(host);
-  const consumers = new ConsumerMembers(host);
+export function groupHandlers(broker: GroupsHost): Handlers {
+  const consumers = new ConsumerMembers(broker);
+  const host = { ...broker, rights: new MemberRights(broker), consumers };
   return {
     FindCoordinator: findCoordinatorHandler(host),
-    JoinGroup: underStoredName(joinGroupHandler(host, rights)),
-    SyncGroup: underStoredName(syncGroupHandler(host, rights)),
-    Heartbeat: underStoredName(async (request, context) => {
-      const { errorCode } = await heartbeat(host, rights, request, context, false);
-      return { errorCode };
-    }),
-    LeaveGroup: underStoredName(leaveGroupHandler(host, rights)),
+    JoinGroup: underStoredName(joinGroupHandler(host)),
+    SyncGroup: underStoredName(syncGroupHandler(host)),
+    Heartbeat: underStoredName((request, context) => heartbeat(host, request, context, false)),
+    LeaveGroup: underStoredName(leaveGroupHandler(host)),
     ConsumerGroupHeartbeat: underStoredName(consumers.heartbeat),
     ConsumerGroupDescribe: consumerGroupDescribeHandler(host),
-    OffsetCommit: underStoredName(offsetCommitHandler(host, rights, consumers)),
-    TxnOffsetCommit: underStoredName(transactionalOffsetsHandler(host, rights, consumers)),
+    OffsetCommit: underStoredName(offsetCommitHandler(host)),
+    TxnOffsetCommit: underStoredName(transactionalOffsetsHandler(host)),
     OffsetFetch: offsetFetchHandler(host),
     OffsetDelete: underStoredName(offsetDeleteHandler(host)),
     DescribeGroups: describeGroupsHandler(host),
@@ -113,12 +108,9 @@ function describeGroupsHandler(host: GroupsHost): Handler<"DescribeGroups"> {
       groups: groups.map((groupId, at) => {
         const view = answer?.groups[at];
         const isMissing = version >= MISSING_FROM && view?.state === "dead";
+        const errorCode = isMissing ? kafkaError.groupIdNotFound : kafkaError.none;
         return {
-          errorCode: view === undefined
-            ? kafkaError.coordinatorNotAvailable
-            : isMissing
-            ? kafkaError.groupIdNotFound
-            : kafkaError.none,
+          errorCode: view === undefined ? kafkaError.coordinatorNotAvailable : errorCode,
           errorMessage: isMissing ? "There is no such group." : null,
           groupId,
           groupState: view === undefined ? "" : STATES[view.state],
@@ -186,15 +178,15 @@ function deleteGroupsHandler(host: GroupsHost): Handler<"DeleteGroups"> {
       await peer.managers.request(deleteGroupMethod, request, REQUEST_MS);
       return kafkaError.none;
     } catch (thrown) {
-      const { code } = toTrilogError(thrown);
-      if (code === "group_not_empty") return kafkaError.nonEmptyGroup;
-      if (code === "no_such_group") return kafkaError.groupIdNotFound;
-      if (code === "not_authorized") return kafkaError.groupAuthorizationFailed;
-      return isTemporary(thrown) ? kafkaError.coordinatorNotAvailable : kafkaErrorOf(thrown);
+      return groupErrorOf(thrown, kafkaError.coordinatorNotAvailable, {
+        group_not_empty: kafkaError.nonEmptyGroup,
+        no_such_group: kafkaError.groupIdNotFound,
+        not_authorized: kafkaError.groupAuthorizationFailed,
+      });
     }
   };
   return async ({ groupsNames }, context) => ({
-    results: await forParts(new Stretch(host.clock), groupsNames, async (groupId) => ({
+    results: await forParts(host.clock, groupsNames, async (groupId) => ({
       groupId,
       errorCode: await remove(context, groupId),
     })),

@@ -1,8 +1,7 @@
 /** Committed offsets of consumer groups. */
 
 import { utf8 } from "../../../base/bytes.ts";
-import { toTrilogError } from "../../../base/errors.ts";
-import { limits } from "../../../base/limits.ts";
+import { isValidName, limits } from "../../../base/limits.ts";
 import { PartitionReads } from "../../client/partition_reads.ts";
 import {
   HOMES_SINCE,
@@ -12,13 +11,13 @@ import {
 } from "../../protocol/mod.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
-import { kafkaError, type KafkaErrorCode, kafkaErrorOf } from "../error_codes.ts";
+import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
 import { forParts, Stretch } from "../parts.ts";
 import { underNames } from "../topic_ids.ts";
 import {
+  groupErrorOf,
   type GroupsHost,
-  isGroupName,
   isTemporary,
   mayConsume,
   REQUEST_MS,
@@ -26,7 +25,7 @@ import {
 } from "./host.ts";
 import type { ConsumerMembers } from "./consumers.ts";
 import { heartbeat } from "./members.ts";
-import type { MemberRights } from "./rights.ts";
+import type { MembersHost } from "./rights.ts";
 
 /** Committed by clients that reset a group to the beginning. */
 const EARLIEST = -2;
@@ -47,14 +46,14 @@ type Standing =
 /** The same, by topic and partition where that differs. */
 export type Standings = Standing | ((topic: string, partition: number) => Standing);
 
-export function offsetCommitHandler(
-  host: GroupsHost,
-  rights: MemberRights,
-  consumers: ConsumerMembers,
-): Handler<"OffsetCommit"> {
+export interface CommitsHost extends MembersHost {
+  readonly consumers: ConsumerMembers;
+}
+
+export function offsetCommitHandler(host: CommitsHost): Handler<"OffsetCommit"> {
   return async (request, context) => {
     const { groupId, topics } = request;
-    const common = await standingsOf(host, rights, consumers, request, context);
+    const common = await standingsOf(host, request, context);
     const queue = forRequest(host.queue);
     const stretch = new Stretch(host.clock);
     const commit = (topics: Commit["topics"]) =>
@@ -105,8 +104,7 @@ export function forRequest(queue: Partitions): Partitions {
   let longestMs = REQUEST_MS;
   return {
     async partitionRequest(topic, partition, method, request, bounds) {
-      const deadlineMs = Math.min(bounds.deadlineMs, longestMs);
-      const shorter = { ...bounds, deadlineMs };
+      const shorter = { ...bounds, deadlineMs: Math.min(bounds.deadlineMs, longestMs) };
       try {
         return await queue.partitionRequest(topic, partition, method, request, shorter);
       } catch (thrown) {
@@ -117,36 +115,30 @@ export function forRequest(queue: Partitions): Partitions {
   };
 }
 
+/**
+ * A commit is a heartbeat of the member, too. Null: it is no member's, and stands for itself. So does one
+ * without a generation where the group has no such member.
+ */
 export async function standingsOf(
-  host: GroupsHost,
-  rights: MemberRights,
-  consumers: ConsumerMembers,
+  host: CommitsHost,
   request: Committer,
   context: RequestContext,
 ): Promise<Standings | null> {
-  const { groupId, memberId } = request;
-  if (consumers.has(groupId, memberId)) {
-    return await consumerStanding(consumers, request, context);
+  const { groupId, generationId, memberId } = request;
+  if (!host.consumers.has(groupId, memberId)) {
+    if (memberId === "" && generationId < 0) return null;
+    const { errorCode, answer } = await heartbeat(host, request, context, true);
+    if (answer?.refusal === "none") return { generation: generationId, born: answer.born };
+    if (answer?.refusal !== "unknown_member") return { errorCode };
+    if (generationId < 0) return null;
+    // It may be a consumer of KIP-848 that sends its heartbeats to another broker.
   }
-  const standing = await standingOfMember(host, rights, request, context);
-  const isUnknown = standing !== null && "errorCode" in standing &&
-    standing.errorCode === kafkaError.unknownMemberId;
-  // It may have sent its heartbeats to another broker.
-  return isUnknown ? await consumerStanding(consumers, request, context) : standing;
-}
-
-/** Of a member for which the servers divide partitions. */
-async function consumerStanding(
-  consumers: ConsumerMembers,
-  { groupId: group, memberId: member }: Committer,
-  context: RequestContext,
-): Promise<Standings> {
   try {
-    const grants = await consumers.grants(group, member, context);
+    const grants = await host.consumers.grants(groupId, memberId, context);
     return (topic, partition) => {
       const grant = grants.get(`${topic}/${partition}`);
       if (grant === undefined) return { errorCode: kafkaError.staleMemberEpoch };
-      return { generation: grant.generation, born: grant.born, member };
+      return { generation: grant.generation, born: grant.born, member: memberId };
     };
   } catch (thrown) {
     if (isTemporary(thrown)) return { errorCode: kafkaError.coordinatorLoadInProgress };
@@ -154,35 +146,15 @@ async function consumerStanding(
   }
 }
 
-/**
- * A commit is a sign of life of the member, too. Null: it is no member's, and stands for itself. So does
- * one without a generation where the group has no such member.
- */
-async function standingOfMember(
-  host: GroupsHost,
-  rights: MemberRights,
-  request: Committer,
-  context: RequestContext,
-): Promise<Standing | null> {
-  const { generationId, memberId } = request;
-  if (memberId === "" && generationId < 0) return null;
-  const { errorCode, answer } = await heartbeat(host, rights, request, context, true);
-  if (answer?.refusal === "unknown_member" && generationId < 0) return null;
-  if (answer?.refusal !== "none") return { errorCode };
-  return { generation: generationId, born: answer.born };
-}
-
 /** A consumer without a group's protocol commits while the group has no members. */
 export async function reserve(host: GroupsHost, group: string, topic: string): Promise<Standing> {
-  if (!isGroupName(group)) return { errorCode: kafkaError.invalidGroupId };
+  if (!isValidName(group)) return { errorCode: kafkaError.invalidGroupId };
   try {
     const request = { requestId: host.newRequestId(), group, topic };
     return await host.managers.request(reserveGenerationMethod, request, REQUEST_MS);
   } catch (thrown) {
-    const { code } = toTrilogError(thrown);
-    if (code === "group_not_empty") return { errorCode: kafkaError.unknownMemberId };
-    if (isTemporary(thrown)) return { errorCode: kafkaError.coordinatorNotAvailable };
-    return { errorCode: kafkaErrorOf(thrown) };
+    const own = { group_not_empty: kafkaError.unknownMemberId };
+    return { errorCode: groupErrorOf(thrown, kafkaError.coordinatorNotAvailable, own) };
   }
 }
 
@@ -203,10 +175,8 @@ async function keep(
       offset = await new PartitionReads(queue, { topic, partition }, bounds).offset("earliest");
     }
     const request = { group, generation, born, ...kept, offset, member };
-    await queue.partitionRequest(topic, partition, keepOffsetMethod, request, {
-      deadlineMs: REQUEST_MS,
-      group,
-    });
+    const bounds = { deadlineMs: REQUEST_MS, group };
+    await queue.partitionRequest(topic, partition, keepOffsetMethod, request, bounds);
     return kafkaError.none;
   } catch (thrown) {
     return partitionError(thrown);
@@ -215,14 +185,13 @@ async function keep(
 
 /** Clients repeat what fails while the coordinator loads; other temporary codes end some of them. */
 export function partitionError(thrown: unknown): KafkaErrorCode {
-  const { code } = toTrilogError(thrown);
-  if (code === "fenced") return kafkaError.illegalGeneration;
-  return isTemporary(thrown) ? kafkaError.coordinatorLoadInProgress : kafkaErrorOf(thrown);
+  const own = { fenced: kafkaError.illegalGeneration };
+  return groupErrorOf(thrown, kafkaError.coordinatorLoadInProgress, own);
 }
 
 export function offsetDeleteHandler(host: GroupsHost): Handler<"OffsetDelete"> {
   return async ({ groupId, topics }, context) => {
-    const view = isGroupName(groupId) ? await viewOf(host, groupId) : undefined;
+    const view = isValidName(groupId) ? await viewOf(host, groupId) : undefined;
     if (view === undefined) return { errorCode: kafkaError.invalidGroupId, topics: [] };
     if (view === null) return { errorCode: kafkaError.coordinatorNotAvailable, topics: [] };
     if (view.state === "dead") return { errorCode: kafkaError.groupIdNotFound, topics: [] };

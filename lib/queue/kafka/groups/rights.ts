@@ -14,6 +14,10 @@ export interface NamedMember {
   readonly instance: string | null;
 }
 
+export interface MembersHost extends GroupsHost {
+  readonly rights: MemberRights;
+}
+
 export class MemberRights {
   /** The member that each connection speaks for: its rights were checked. */
   private readonly known = new WeakMap<KafkaPeer, { readonly group: string } & NamedMember>();

@@ -2,23 +2,21 @@
 
 import { utf8 } from "../../../base/bytes.ts";
 import { errorFromWire, type WireError } from "../../../base/errors.ts";
-import { limits } from "../../../base/limits.ts";
+import { isValidName, limits } from "../../../base/limits.ts";
 import { homeOf } from "../../client/homes.ts";
 import { keepOffsetsMethod, type TransactionalOffset } from "../../protocol/mod.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
-import type { ConsumerMembers } from "./consumers.ts";
+import { askFor, type GroupsHost, mayConsume, transactionErrorOf, viewOf } from "./host.ts";
 import {
-  askFor,
-  type GroupsHost,
-  isGroupName,
-  mayConsume,
-  transactionErrorOf,
-  viewOf,
-} from "./host.ts";
-import { leaderEpochOf, partitionError, reserve, type Standings, standingsOf } from "./offsets.ts";
-import type { MemberRights } from "./rights.ts";
+  type CommitsHost,
+  leaderEpochOf,
+  partitionError,
+  reserve,
+  type Standings,
+  standingsOf,
+} from "./offsets.ts";
 
 type Request = KafkaRequest<"TxnOffsetCommit">;
 type Topic = Request["topics"][number];
@@ -33,26 +31,15 @@ interface Asked {
 /** From this version on clients say which member they are, and know when they are fenced. */
 const MEMBERS_FROM = 3;
 
-export function transactionalOffsetsHandler(
-  host: GroupsHost,
-  rights: MemberRights,
-  consumers: ConsumerMembers,
-): Handler<"TxnOffsetCommit"> {
+export function transactionalOffsetsHandler(host: CommitsHost): Handler<"TxnOffsetCommit"> {
   return async (request, context) => {
-    const common = await standingsOf(host, rights, consumers, request, context);
+    const common = await standingsOf(host, request, context);
     const topics = await Promise.all(request.topics.map(async (topic) => ({
       name: topic.name,
       partitions: await askedOf(host, request.groupId, topic, common, context),
     })));
     await keep(host, request, topics.flatMap(({ partitions }) => partitions), context);
-    return {
-      topics: topics.map(({ name, partitions }) => ({
-        name,
-        partitions: partitions.map(({ partitionIndex, errorCode }) => {
-          return { partitionIndex, errorCode };
-        }),
-      })),
-    };
+    return { topics };
   };
 }
 
@@ -73,26 +60,18 @@ async function askedOf(
       const { partitionIndex, committedOffset, committedMetadata: metadata } = partition;
       const own = typeof standings === "function" ? standings(topic, partitionIndex) : standings;
       const groupId = places[partitionIndex]?.groupId;
-      const isLong = utf8(metadata ?? "").length > limits.offsetMetadataBytes;
-      const errorCode = isLong
-        ? kafkaError.offsetMetadataTooLarge
-        : groupId === undefined
-        ? kafkaError.unknownTopicOrPartition
-        : "errorCode" in own
-        ? own.errorCode
-        : kafkaError.none;
-      if (groupId === undefined || "errorCode" in own || isLong) {
-        return { partitionIndex, offset: null, errorCode };
+      const refused = (errorCode: KafkaErrorCode) => ({ partitionIndex, offset: null, errorCode });
+      if (utf8(metadata ?? "").length > limits.offsetMetadataBytes) {
+        return refused(kafkaError.offsetMetadataTooLarge);
       }
+      if (groupId === undefined) return refused(kafkaError.unknownTopicOrPartition);
+      if ("errorCode" in own) return refused(own.errorCode);
       const { generation, born, member = "" } = own;
       const place = { topic, partition: partitionIndex, groupId };
       const offset = committedOffset < 0 ? null : committedOffset;
-      const leaderEpoch = leaderEpochOf(host, partition);
-      return {
-        partitionIndex,
-        offset: { place, born, generation, member, offset, metadata, leaderEpoch },
-        errorCode,
-      };
+      const kept = { offset, metadata, leaderEpoch: leaderEpochOf(host, partition) };
+      const errorCode = kafkaError.none;
+      return { partitionIndex, offset: { place, born, generation, member, ...kept }, errorCode };
     });
   } catch (thrown) {
     return refuse(partitionError(thrown));
@@ -101,7 +80,7 @@ async function askedOf(
 
 /** Earlier clients do not say from which member of the group offsets are. */
 async function standingOfAny(host: GroupsHost, group: string, topic: string): Promise<Standings> {
-  const view = isGroupName(group) ? await viewOf(host, group) : null;
+  const view = isValidName(group) ? await viewOf(host, group) : null;
   if (view === null || view.members.length === 0) return await reserve(host, group, topic);
   return { generation: view.generation, born: view.born };
 }

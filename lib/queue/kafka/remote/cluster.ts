@@ -6,20 +6,18 @@
 import type { Clock } from "../../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { Retry } from "../../../base/retry.ts";
+import { formatAddress } from "../../../consensus/net/address.ts";
 import type { Sockets } from "../../../consensus/net/socket.ts";
-import { tcpSockets } from "../../../consensus/net/tcp.ts";
 import { kafkaError } from "../error_codes.ts";
-import type { KafkaResponseRead } from "../frames.ts";
-import { type ApiName, apis } from "../messages/mod.ts";
-import { type Asked, RemoteConnection } from "./connection.ts";
-import { logIn, type LoginPath, type RemoteUser } from "./login.ts";
+import { type ApiName, apis, type Asked, type KafkaResponseRead } from "../messages/mod.ts";
+import { RemoteConnection } from "./connection.ts";
+import { logIn, type RemoteUser } from "./login.ts";
 
 export interface RemoteClusterOptions {
   /** Addresses of some brokers. */
   readonly bootstrap: readonly string[];
   readonly clock: Clock;
-  /** The machine's network, where it is not given. */
-  readonly sockets?: Pick<Sockets, "connect">;
+  readonly sockets: Pick<Sockets, "connect">;
   /** Whether connections cannot be read on the way. */
   readonly isPrivate?: boolean;
   /** Null: the cluster asks for no login. */
@@ -64,9 +62,9 @@ export class RemoteCluster {
     const topics = named?.map((name) => ({ name })) ?? null;
     const metadata = await this.askAny("Metadata", METADATA_VERSION, { topics });
     this.id = metadata.clusterId;
-    this.brokers = new Map(
-      metadata.brokers.map(({ nodeId, host, port }) => [nodeId, `${bracketed(host)}:${port}`]),
-    );
+    this.brokers = new Map(metadata.brokers.map(({ nodeId, host: hostname, port }) => {
+      return [nodeId, formatAddress({ hostname, port })];
+    }));
     if (named === null) this.topics.clear();
     for (const { name, errorCode, partitions } of metadata.topics) {
       if (errorCode !== kafkaError.none || name === null) continue;
@@ -114,7 +112,7 @@ export class RemoteCluster {
     if (address === undefined) {
       throw new TrilogError("unavailable", `Cannot write to ${topic}/${partition}: no leader`);
     }
-    return await (await this.connect(address)).ask(name, version, request, this.attemptMs);
+    return await (await this.connect(address)).ask(name, version, request);
   }
 
   /** Asks any broker that answers. */
@@ -127,7 +125,7 @@ export class RemoteCluster {
     let failure: TrilogError | null = null;
     for (const address of addresses) {
       try {
-        return await (await this.connect(address)).ask(name, version, request, this.attemptMs);
+        return await (await this.connect(address)).ask(name, version, request);
       } catch (thrown) {
         failure = toTrilogError(thrown);
       }
@@ -142,11 +140,9 @@ export class RemoteCluster {
     const settings = { assignments: [], configs: [] };
     for (const replicationFactor of [-1, 3, 1]) {
       const topic = { name, numPartitions, replicationFactor, ...settings };
-      const { topics: [{ errorCode, errorMessage }] } = await this.askAny(
-        "CreateTopics",
-        CREATE_TOPICS_VERSION,
-        { topics: [topic], timeoutMs: this.attemptMs },
-      );
+      const request = { topics: [topic], timeoutMs: this.attemptMs };
+      const answer = await this.askAny("CreateTopics", CREATE_TOPICS_VERSION, request);
+      const [{ errorCode, errorMessage }] = answer.topics;
       if (errorCode === kafkaError.none || errorCode === kafkaError.topicAlreadyExists) return;
       // Older clusters have no default, and small ones not enough brokers for three replicas.
       if (errorCode === kafkaError.invalidReplicationFactor && replicationFactor !== 1) continue;
@@ -164,23 +160,15 @@ export class RemoteCluster {
   }
 
   private async open(address: string): Promise<RemoteConnection> {
-    const { clock, sockets = tcpSockets, isPrivate = false, user, newNonce } = this.options;
-    const { attemptMs } = this;
-    const connection = await RemoteConnection.open(address, sockets, clock, attemptMs);
+    const { clock, sockets, isPrivate = false, user, newNonce } = this.options;
+    const connection = await RemoteConnection.open(address, sockets, clock, this.attemptMs);
     if (user === null) return connection;
     try {
-      const ask: LoginPath["ask"] = (name, version, request) =>
-        connection.ask(name, version, request, attemptMs);
-      await logIn({ isPrivate, ask }, user, newNonce());
+      await logIn({ isPrivate, ask: connection.ask.bind(connection) }, user, newNonce());
       return connection;
     } catch (thrown) {
       connection.close();
       throw thrown;
     }
   }
-}
-
-/** An IPv6 address in an address with a port. */
-function bracketed(host: string): string {
-  return host.includes(":") ? `[${host}]` : host;
 }

@@ -5,11 +5,8 @@ import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { within } from "../../../base/retry.ts";
 import type { Socket, Sockets } from "../../../consensus/net/socket.ts";
 import { FrameReader } from "../frame_reader.ts";
-import { type KafkaResponseRead, readResponse, writeRequest } from "../frames.ts";
-import type { ApiName, apis } from "../messages/mod.ts";
-
-/** A request as it is given; fields with a default may be left out. */
-export type Asked<Name extends ApiName> = Parameters<(typeof apis)[Name]["request"]["write"]>[1];
+import { readResponse, writeRequest } from "../frames.ts";
+import type { ApiName, Asked, KafkaResponseRead } from "../messages/mod.ts";
 
 const CLIENT_ID = "trilog-mirror";
 const LARGEST_RESPONSE_BYTES = 64 * 1024 * 1024;
@@ -18,12 +15,14 @@ export class RemoteConnection {
   private readonly reader: FrameReader;
   private correlationId = 0;
   private last: Promise<unknown> = Promise.resolve();
-  private closed = false;
+  /** Whether it can still be used. */
+  isOpen = true;
 
   private constructor(
     readonly address: string,
     private readonly socket: Socket,
     private readonly clock: Clock,
+    private readonly timeoutMs: number,
   ) {
     this.reader = new FrameReader(socket, new Uint8Array(0));
   }
@@ -39,7 +38,8 @@ export class RemoteConnection {
     const connecting = sockets.connect(address, attempt.signal);
     const late = () => new TrilogError("unavailable", `Cannot connect to ${address}: no answer`);
     try {
-      return new RemoteConnection(address, await within(clock, timeoutMs, connecting, late), clock);
+      const socket = await within(clock, timeoutMs, connecting, late);
+      return new RemoteConnection(address, socket, clock, timeoutMs);
     } catch (thrown) {
       attempt.abort();
       connecting.then((socket) => socket.close(), () => {});
@@ -50,14 +50,9 @@ export class RemoteConnection {
     }
   }
 
-  /** Whether it can still be used. */
-  get isOpen(): boolean {
-    return !this.closed;
-  }
-
   close(): void {
-    if (!this.closed) this.socket.close();
-    this.closed = true;
+    if (this.isOpen) this.socket.close();
+    this.isOpen = false;
   }
 
   /** The response to a request. Any failure ends the connection, since answers come in order. */
@@ -65,16 +60,13 @@ export class RemoteConnection {
     name: Name,
     version: number,
     request: Asked<Name>,
-    timeoutMs: number,
   ): Promise<KafkaResponseRead<Name>> {
+    const { address, clock, timeoutMs } = this;
+    const message = `Cannot ask ${address}: no answer within ${timeoutMs} ms`;
+    const late = () => new TrilogError("deadline_exceeded", message);
     const answer = this.last.then(async () => {
-      const late = () =>
-        new TrilogError(
-          "deadline_exceeded",
-          `Cannot ask ${this.address}: no answer within ${timeoutMs} ms`,
-        );
       try {
-        return await within(this.clock, timeoutMs, this.exchange(name, version, request), late);
+        return await within(clock, timeoutMs, this.exchange(name, version, request), late);
       } catch (thrown) {
         this.close();
         throw toTrilogError(thrown);
@@ -89,10 +81,9 @@ export class RemoteConnection {
     version: number,
     request: Asked<Name>,
   ): Promise<KafkaResponseRead<Name>> {
-    const correlationId = ++this.correlationId;
-    const header = { version, correlationId, clientId: CLIENT_ID };
+    const header = { version, correlationId: ++this.correlationId, clientId: CLIENT_ID };
     let frame: Uint8Array | null = null;
-    if (!this.closed) {
+    if (this.isOpen) {
       try {
         for (let rest = writeRequest(name, header, request); rest.length > 0;) {
           rest = rest.subarray(await this.socket.write(rest));
@@ -102,10 +93,8 @@ export class RemoteConnection {
         if (thrown instanceof TrilogError) throw thrown;
       }
     }
-    if (frame === null) {
-      const message = `Cannot ask ${this.address}: the connection was closed`;
-      throw new TrilogError("connection_closed", message);
-    }
-    return readResponse(name, { version, correlationId }, frame);
+    if (frame !== null) return readResponse(name, header, frame);
+    const message = `Cannot ask ${this.address}: the connection was closed`;
+    throw new TrilogError("connection_closed", message);
   }
 }

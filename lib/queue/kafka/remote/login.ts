@@ -8,8 +8,7 @@ import { TrilogError } from "../../../base/errors.ts";
 import { LEAST_ITERATIONS } from "../../../consensus/net/credentials.ts";
 import { MOST_ITERATIONS, PasswordKeys } from "../../../consensus/net/scram.ts";
 import { kafkaError } from "../error_codes.ts";
-import type { KafkaResponseRead } from "../frames.ts";
-import type { Asked } from "./connection.ts";
+import type { Asked, KafkaResponseRead } from "../messages/mod.ts";
 
 export interface RemoteUser {
   readonly name: string;
@@ -49,12 +48,8 @@ export async function logIn(path: LoginPath, user: RemoteUser, nonce: string): P
   }
   if (handshake.errorCode !== kafkaError.none) throw refused(`error ${handshake.errorCode}`);
   const send = async (message: string): Promise<string> => {
-    const request = { authBytes: utf8(message) };
-    const { errorCode, errorMessage, authBytes } = await path.ask(
-      "SaslAuthenticate",
-      VERSION,
-      request,
-    );
+    const answer = await path.ask("SaslAuthenticate", VERSION, { authBytes: utf8(message) });
+    const { errorCode, errorMessage, authBytes } = answer;
     if (errorCode === kafkaError.none) return textOf(authBytes);
     throw refused(errorMessage ?? `error ${errorCode}`);
   };

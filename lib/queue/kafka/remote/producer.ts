@@ -6,8 +6,8 @@
 import type { Clock } from "../../../base/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { Retry } from "../../../base/retry.ts";
-import { NO_PRODUCER } from "../../batch/batch_header.ts";
-import { type BatchBuilder, renumberBatch } from "../../batch/batch_writer.ts";
+import { NO_PRODUCER, renumberBatch } from "../../batch/batch_header.ts";
+import { type BatchBuilder } from "../../batch/batch_writer.ts";
 import type { Compression } from "../../batch/compression.ts";
 import { kafkaError } from "../error_codes.ts";
 import type { RemoteCluster } from "./cluster.ts";
@@ -70,7 +70,7 @@ export class RemoteProducer {
       if (identity.producerId !== NO_PRODUCER) {
         renumberBatch(batch, identity.producerId, baseSequence, identity.producerEpoch);
       }
-      const [code, offset] = await this.produce(topic, partition, batch);
+      const { code, offset } = await this.produce(topic, partition, batch);
       if (UNKNOWN_PRODUCER.includes(code)) {
         this.identity = null;
         this.sequences.clear();
@@ -89,23 +89,23 @@ export class RemoteProducer {
     topic: string,
     partition: number,
     batch: Uint8Array,
-  ): Promise<readonly [code: number, offset: number]> {
+  ): Promise<{ readonly code: number; readonly offset: number }> {
     const request = {
       acks: -1,
       timeoutMs: 10_000,
       topicData: [{ name: topic, partitionData: [{ index: partition, records: [batch] }] }],
     };
     try {
-      const { responses: [{ partitionResponses: [answer] }] } = await this.cluster.askLeader(
+      const answer = await this.cluster.askLeader(
         topic,
         partition,
         "Produce",
         PRODUCE_VERSION,
         request,
       );
-      const { errorCode, baseOffset } = answer;
+      const [{ errorCode, baseOffset }] = answer.responses[0].partitionResponses;
       if (TEMPORARY.includes(errorCode)) await this.cluster.refresh([topic]).catch(() => {});
-      return [errorCode, Number(baseOffset)];
+      return { code: errorCode, offset: baseOffset };
     } catch (thrown) {
       await this.cluster.refresh([topic]).catch(() => {});
       throw thrown;
@@ -114,13 +114,10 @@ export class RemoteProducer {
 
   private async newIdentity(): Promise<Identity> {
     const request = { transactionalId: null, transactionTimeoutMs: 0 };
-    const { errorCode, producerId, producerEpoch } = await this.cluster.askAny(
-      "InitProducerId",
-      0,
-      request,
-    );
-    if (errorCode === kafkaError.none) return { producerId, producerEpoch };
-    return { producerId: NO_PRODUCER, producerEpoch: -1 };
+    const answer = await this.cluster.askAny("InitProducerId", 0, request);
+    return answer.errorCode === kafkaError.none
+      ? answer
+      : { producerId: NO_PRODUCER, producerEpoch: -1 };
   }
 }
 

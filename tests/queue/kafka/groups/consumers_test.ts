@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
-import type { Asked } from "../client.ts";
+import type { Asked } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { GroupsWorld, TOPIC_ID } from "./fixture.ts";
 
 /** A consumer as Java's is one: it reports what it owns, and commits before it lets go. */

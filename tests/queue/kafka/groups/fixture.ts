@@ -11,18 +11,22 @@ import {
 import { Positions } from "../../../../lib/queue/broker/positions.ts";
 import type { ServedPartition } from "../../../../lib/queue/broker/served_partition.ts";
 import type { Handlers } from "../../../../lib/queue/kafka/dispatcher.ts";
-import { groupHandlers, type GroupsHost } from "../../../../lib/queue/kafka/groups/mod.ts";
+import type { GroupsHost } from "../../../../lib/queue/kafka/groups/host.ts";
+import { groupHandlers } from "../../../../lib/queue/kafka/groups/mod.ts";
 import {
-  type KafkaResponseRead,
   readRequestBody,
   readRequestHeader,
   readResponse,
   writeRequest,
   writeResponse,
 } from "../../../../lib/queue/kafka/frames.ts";
-import { type ApiName, apis } from "../../../../lib/queue/kafka/messages/mod.ts";
+import {
+  type ApiName,
+  apis,
+  type Asked,
+  type KafkaResponseRead,
+} from "../../../../lib/queue/kafka/messages/mod.ts";
 import { WireReader } from "../../../../lib/queue/kafka/wire.ts";
-import type { Asked } from "../client.ts";
 import { PartitionMachine } from "../../../../lib/queue/partition/machine.ts";
 import {
   keepOffsetMethod,

@@ -1,8 +1,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { concatBytes } from "../../../../lib/base/bytes.ts";
 import { limits } from "../../../../lib/base/limits.ts";
+import type { Asked } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { KafkaMembers } from "../../manager/kafka_group_fixture.ts";
-import type { Asked } from "../client.ts";
 import { GroupsWorld, subscription, TOPIC_ID } from "./fixture.ts";
 
 type Commit = Asked<"OffsetCommit">;

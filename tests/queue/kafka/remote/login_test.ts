@@ -3,7 +3,7 @@ import { textOf, utf8 } from "../../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import type { Principal } from "../../../../lib/consensus/net/credentials.ts";
 import { verifiersOf } from "../../../../lib/consensus/net/scram.ts";
-import { loginHandlers } from "../../../../lib/queue/kafka/login_handlers.ts";
+import { loginHandlers } from "../../../../lib/queue/kafka/gateway.ts";
 import { logIn, type LoginPath } from "../../../../lib/queue/kafka/remote/login.ts";
 import { loginAgainst } from "../peer.ts";
 
