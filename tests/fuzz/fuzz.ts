@@ -4,6 +4,7 @@
  * other. Equal seeds give equal inputs.
  */
 
+import { concatBytes } from "../../lib/base/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { pack, type Packable, unpack } from "../../lib/base/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
@@ -61,7 +62,6 @@ export async function fuzz(
   targets: readonly Target[],
   count: number,
   seed: number,
-  nowMs: () => number = () => performance.now(),
 ): Promise<Finding[]> {
   const findings: Finding[] = [];
   for (const [at, target] of targets.entries()) {
@@ -73,9 +73,9 @@ export async function fuzz(
       const input = round < target.seeds.length
         ? target.seeds[round]
         : changed(random, base, target);
-      const startedMs = nowMs();
+      const startedMs = performance.now();
       const outcome = await outcomeOf(target, input);
-      const slow = nowMs() - startedMs > SLOW_MS;
+      const slow = performance.now() - startedMs > SLOW_MS;
       if (outcome.fault !== null || slow) {
         const fault = outcome.fault ?? `it took longer than ${SLOW_MS} ms`;
         findings.push({ target: target.name, input: pack(input).toHex(), fault });
@@ -123,31 +123,10 @@ function changedBytes(random: Prng, bytes: Uint8Array): Uint8Array {
     { length },
     () => random.pick([0, 1, 0x7f, 0x80, 0xff, random.below(256)]),
   );
-  switch (random.below(4)) {
-    case 0:
-      return bytes.slice(0, at);
-    case 1:
-      return joined(bytes.subarray(0, at), noise, bytes.subarray(at));
-    case 2:
-      return joined(bytes.subarray(0, at), bytes.subarray(Math.min(bytes.length, at + length)));
-    default:
-      return joined(
-        bytes.subarray(0, at),
-        noise,
-        bytes.subarray(Math.min(bytes.length, at + length)),
-      );
-  }
-}
-
-function joined(...parts: readonly Uint8Array[]): Uint8Array {
-  const length = parts.reduce((sum, part) => sum + part.length, 0);
-  const all = new Uint8Array(length);
-  let at = 0;
-  for (const part of parts) {
-    all.set(part, at);
-    at += part.length;
-  }
-  return all;
+  const [rest, shorter] = [bytes.subarray(at), bytes.subarray(at + length)];
+  // Cut off, inserted, left out, overwritten.
+  const behind = [[], [noise, rest], [shorter], [noise, shorter]][random.below(4)];
+  return concatBytes([bytes.subarray(0, at), ...behind]);
 }
 
 /** Changes the value or, more often, something inside of it. */

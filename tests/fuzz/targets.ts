@@ -22,7 +22,6 @@ import { openDataDirectory, readIdentity } from "../../lib/consensus/storage/ide
 import { IDENTITY_FILE } from "../../lib/consensus/storage/layout.ts";
 import { BATCH_HEADER_BYTES, readBatchHeader } from "../../lib/queue/batch/batch_header.ts";
 import { recordsOf, storedRecordsOf, validateBatch } from "../../lib/queue/batch/batch_reader.ts";
-import { BatchBuilder } from "../../lib/queue/batch/batch_writer.ts";
 import { compress, compressions, decompress } from "../../lib/queue/batch/compression.ts";
 import { batchOfMessageSet } from "../../lib/queue/batch/message_set.ts";
 import {
@@ -35,6 +34,7 @@ import { WireReader } from "../../lib/queue/kafka/wire.ts";
 import * as partition from "../../lib/queue/partition/commands.ts";
 import * as methods from "../../lib/queue/protocol/mod.ts";
 import { JournalDisk } from "../consensus/storage/journal_disk.ts";
+import { batchWith } from "../queue/batch/support.ts";
 import type { Target } from "./fuzz.ts";
 
 function ofBytes(name: string, seed: Uint8Array, decode: (bytes: Uint8Array) => unknown): Target {
@@ -131,15 +131,6 @@ const membership = encodeMembership({
   nodes: { r1: { name: "a1", address: "h:1" } },
 });
 
-function exampleBatch(): Uint8Array {
-  const builder = new BatchBuilder();
-  builder.add(utf8("key"), utf8("a message"), 1_700_000_000_000, [{
-    key: "name",
-    value: utf8("value"),
-  }]);
-  return builder.finish();
-}
-
 function identityFile(): Uint8Array {
   const disk = new JournalDisk();
   openDataDirectory(disk, { name: "a1", newReplicaId: () => "r1", role: "atm" }).close();
@@ -149,7 +140,9 @@ function identityFile(): Uint8Array {
   return bytes;
 }
 
-const batch = exampleBatch();
+const headers = [{ key: "name", value: utf8("value") }];
+const message = { key: utf8("key"), value: utf8("a message"), headers };
+const batch = batchWith([{ ...message, timestampMs: 1_700_000_000_000 }]);
 const text = utf8("a text with a text in a text");
 
 export const targets: readonly Target[] = [

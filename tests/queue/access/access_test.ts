@@ -7,15 +7,8 @@ import { verifiersOf } from "../metadata/fixture.ts";
 
 function accessOf(users: Readonly<Record<string, readonly Grant[]>>): Access {
   const access = new Access(false);
-  access.take(
-    7,
-    Object.entries(users).map(([name, grants]) => ({
-      name,
-      grants,
-      verifiers: verifiersOf(1),
-      createdAtMs: 1,
-    })),
-  );
+  const rest = { verifiers: verifiersOf(1), createdAtMs: 1 };
+  access.take(7, Object.entries(users).map(([name, grants]) => ({ name, grants, ...rest })));
   return access;
 }
 

@@ -3,14 +3,13 @@
  * rights gets from it. The type of the table has each api: a new one without an entry is an error.
  */
 
-import { assert, assertEquals } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import type { ApiName, Asked } from "../../../lib/queue/kafka/messages/mod.ts";
-import { RawKafkaClient } from "../kafka/client.ts";
-import { newestOf, subscription } from "../kafka/groups/fixture.ts";
-import { homeOfMail } from "./mail_group.ts";
-import { WholeCluster } from "./whole_cluster.ts";
+import { fetchRequest } from "../kafka/client.ts";
+import { commitOf, joinOf, newestOf, NO_MEMBER, subscription } from "../kafka/groups/fixture.ts";
+import { homeOfMail, WholeCluster } from "./whole_cluster.ts";
 
 const {
   none,
@@ -31,7 +30,8 @@ const timeoutMs = 1_000;
 const name = "orders";
 const groupId = "billing";
 const partitionIndex = 0;
-const known = { groupId, generationId: 1, groupInstanceId: null };
+const offsets = commitOf(partitionIndex, 0, null, name);
+const join = joinOf(groupId, subscription(name));
 const transaction = { transactionalId: "t", producerId: 1, producerEpoch: 0 };
 const resource = { resourceType: 2, resourceName: name };
 
@@ -46,7 +46,7 @@ const anyRight = {
 };
 
 function tableFor(memberId: string): { readonly [Name in ApiName]: Refused<Name> } {
-  const member = { ...known, memberId };
+  const member = { groupId, generationId: 1, memberId };
   return {
     ApiVersions: [{}, [none]],
     SaslHandshake: [{ mechanism: "PLAIN" }, [illegalSaslState]],
@@ -69,14 +69,7 @@ function tableFor(memberId: string): { readonly [Name in ApiName]: Refused<Name>
     }, [noTopic]],
     AddOffsetsToTxn: [{ ...transaction, groupId }, [noTransaction]],
     EndTxn: [{ ...transaction, committed: true }, [noTransaction]],
-    TxnOffsetCommit: [{
-      ...transaction,
-      groupId,
-      topics: [{
-        name,
-        partitions: [{ partitionIndex, committedOffset: 0, committedMetadata: null }],
-      }],
-    }, [noTopic]],
+    TxnOffsetCommit: [{ ...transaction, groupId, ...offsets }, [noTopic]],
     DescribeTransactions: [{ transactionalIds: ["t"] }, [transactionalIdNotFound]],
     ListTransactions: [{ stateFilters: [], producerIdFilters: [] }, [none]],
     // These are empty for everyone; what would set a quota is refused to everyone.
@@ -123,16 +116,7 @@ function tableFor(memberId: string): { readonly [Name in ApiName]: Refused<Name>
       timeoutMs,
       topicData: [{ name, partitionData: [{ index: 0, records: null }] }],
     }, [noTopic]],
-    Fetch: [{
-      maxWaitMs: 0,
-      minBytes: 0,
-      maxBytes: 1_000,
-      isolationLevel: 0,
-      topics: [{
-        topic: name,
-        partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 }],
-      }],
-    }, [none, noTopic]],
+    Fetch: [fetchRequest(0, { topic: name, minBytes: 0 }), [none, noTopic]],
     ListOffsets: [
       { topics: [{ name, partitions: [{ partitionIndex, timestamp: -1 }] }] },
       [noTopic],
@@ -145,25 +129,11 @@ function tableFor(memberId: string): { readonly [Name in ApiName]: Refused<Name>
       { topics: [{ name, partitions: [{ partitionIndex, offset: 0 }] }], timeoutMs },
       [noTopic],
     ],
-    JoinGroup: [{
-      groupId,
-      sessionTimeoutMs: 10_000,
-      memberId: "",
-      protocolType: "consumer",
-      protocols: [{ name: "range", metadata: subscription(name) }],
-    }, [noGroup]],
+    JoinGroup: [join, [noGroup]],
     SyncGroup: [{ ...member, assignments: [] }, [noGroup]],
     Heartbeat: [member, [noGroup]],
     LeaveGroup: [{ groupId, members: [{ memberId, groupInstanceId: null }] }, [noGroup]],
-    OffsetCommit: [{
-      ...known,
-      generationId: -1,
-      memberId: "",
-      topics: [{
-        name,
-        partitions: [{ partitionIndex, committedOffset: 0, committedMetadata: null }],
-      }],
-    }, [noTopic]],
+    OffsetCommit: [{ groupId, ...NO_MEMBER, ...offsets }, [noTopic]],
     OffsetFetch: [{ groupId, topics: [{ name, partitionIndexes: [0] }] }, [noTopic, none]],
     OffsetDelete: [
       { groupId, topics: [{ name, partitions: [{ partitionIndex }] }] },
@@ -237,27 +207,14 @@ function codesIn(value: unknown): number[] {
   );
 }
 
-/** Has root join the group; returns the id of the member. */
-async function join(address: string): Promise<string> {
-  let memberId = "";
-  {
-    using root = await RawKafkaClient.connect(address);
-    assertEquals(await root.logIn("root"), none);
-    const joined = await root.ask("JoinGroup", 3, tableFor("").JoinGroup[0]);
-    assertEquals(joined.errorCode, none);
-    ({ memberId } = joined);
-  }
-  return memberId;
-}
-
 Deno.test("attack: a Kafka client without rights uses every api", async () => {
   await using cluster = await WholeCluster.start();
-  const broker = cluster.leader();
-  assert(broker !== undefined);
   await homeOfMail(cluster);
-  const table = tableFor(await join(broker.address));
-  using client = await RawKafkaClient.connect(broker.address);
-  assertEquals(await client.logIn("alice"), none);
+  using root = await cluster.kafkaClient("root");
+  const joined = await root.ask("JoinGroup", 3, join);
+  assertEquals(joined.errorCode, none);
+  const table = tableFor(joined.memberId);
+  using client = await cluster.kafkaClient("alice");
   const found: Record<string, readonly number[]> = {};
   const refuse = async <Name extends ApiName>(api: Name) => {
     const [request] = table[api] as Refused<Name>;

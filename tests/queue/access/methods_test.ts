@@ -3,7 +3,7 @@
  * A user without rights is refused by each of them, in those words.
  */
 
-import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { raftViewMethod } from "../../../lib/consensus/node/raft_view.ts";
 import type { RpcServer } from "../../../lib/consensus/net/rpc.ts";
@@ -14,8 +14,7 @@ import { levelMethod } from "../../../lib/queue/manager/cluster_level.ts";
 import { changeManagersMethod } from "../../../lib/queue/manager/change_managers.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
 import type { Method } from "../../../lib/queue/protocol/method.ts";
-import { homeOfMail, working } from "./mail_group.ts";
-import { newSalt, WholeCluster } from "./whole_cluster.ts";
+import { homeOfMail, newSalt, WholeCluster, working } from "./whole_cluster.ts";
 
 const deadlineMs = 10_000;
 
@@ -75,6 +74,15 @@ const requestId = "r";
 const orders = { requestId, topic: "orders" };
 const member = { group: "billing", member: "m" };
 const settings = { retentionBytes: 0, retentionMs: 0 };
+const joining = {
+  ...member,
+  client: "c",
+  topics: ["orders"],
+  returning: false,
+  instance: null,
+  strategy: "range",
+  sessionTimeoutMs: 10_000,
+} as const;
 const CLUSTER = "admin for *";
 const CONSUME = "consume for orders";
 const PRODUCE_ANYWHERE = "produce for any topic";
@@ -82,10 +90,12 @@ const PRODUCE_ANYWHERE = "produce for any topic";
 function managerMethods(consumer: number): Guarded[] {
   const verifiers = verifiersOf("x", newSalt);
   const grant = { right: "admin", topics: "*" } as const;
-  const joining = { client: "c", topics: ["orders"], returning: false, instance: null };
-  const session = { strategy: "range", sessionTimeoutMs: 10_000 } as const;
   const beat = { generation: 0, released: [], maxWaitMs: 0, instance: null };
   const moved = { ...orders, partition: 0 };
+  const created = { requestId, name: "new", partitions: 1, settings };
+  const altered = { requestId, name: "orders", retentionBytes: null, retentionMs: null };
+  const producer = { ...orders, kind: "producer", partition: null } as const;
+  const registered = { kind: "consumer", id: consumer } as const;
   return [
     needs(null, protocol.metadataMethod, { topics: null, ...linearizable }),
     needs(null, protocol.metadataUpdateMethod, { topics: [], knownVersion: 0, ...linearizable }),
@@ -96,35 +106,12 @@ function managerMethods(consumer: number): Guarded[] {
     needs(null, protocol.metricsMethod, { asker: "a" }),
     needs(null, raftViewMethod, { group: "managers", after: 0 }),
     { name: "group.status", params: null, right: null },
-    needs("admin for new", protocol.createTopicMethod, {
-      requestId,
-      name: "new",
-      partitions: 1,
-      settings,
-    }),
-    needs("admin for orders", protocol.alterTopicMethod, {
-      requestId,
-      name: "orders",
-      partitions: 2,
-      retentionBytes: null,
-      retentionMs: null,
-    }),
+    needs("admin for new", protocol.createTopicMethod, created),
+    needs("admin for orders", protocol.alterTopicMethod, { ...altered, partitions: 2 }),
     needs(null, protocol.topicOptionsMethod, linearizable),
     needs(null, protocol.historyMethod, { afterMs: 0 }),
-    needs("admin for new", protocol.createConfiguredTopicMethod, {
-      requestId,
-      name: "new",
-      partitions: 1,
-      settings,
-      options: [],
-    }),
-    needs("admin for orders", protocol.configureTopicMethod, {
-      requestId,
-      name: "orders",
-      retentionBytes: null,
-      retentionMs: null,
-      options: [],
-    }),
+    needs("admin for new", protocol.createConfiguredTopicMethod, { ...created, options: [] }),
+    needs("admin for orders", protocol.configureTopicMethod, { ...altered, options: [] }),
     needs("admin for orders", protocol.deleteTopicMethod, { requestId, name: "orders" }),
     needs(CLUSTER, protocol.movePartitionMethod, { ...moved, brokers: ["b1", "b2", "b3"] }),
     needs(CLUSTER, protocol.drainBrokerMethod, { requestId, broker: "b1", draining: true }),
@@ -154,25 +141,12 @@ function managerMethods(consumer: number): Guarded[] {
     needs(CLUSTER, protocol.auditMethod, linearizable),
     needs(CLUSTER, protocol.userDirectoryMethod, { knownVersion: 0, maxWaitMs: 0 }),
     needs(CONSUME, protocol.registerMethod, { ...orders, kind: "consumer", partition: null }),
-    needs("produce for orders", protocol.registerMethod, {
-      ...orders,
-      kind: "producer",
-      partition: null,
-    }),
-    needs("admin for new", protocol.registerMethod, {
-      requestId,
-      kind: "producer",
-      topic: "new",
-      partition: null,
-    }),
-    needs(CONSUME, protocol.registrationMethod, {
-      kind: "consumer",
-      id: consumer,
-      topic: "orders",
-    }),
+    needs("produce for orders", protocol.registerMethod, producer),
+    needs("admin for new", protocol.registerMethod, { ...producer, topic: "new" }),
+    needs(CONSUME, protocol.registrationMethod, { ...registered, topic: "orders" }),
     needs(CONSUME, protocol.retireConsumerMethod, { id: consumer }),
-    needs(CONSUME, protocol.forgetMethod, { requestId, kind: "consumer", id: consumer }),
-    needs(CONSUME, protocol.joinGroupMethod, { ...member, ...joining, ...session }),
+    needs(CONSUME, protocol.forgetMethod, { requestId, ...registered }),
+    needs(CONSUME, protocol.joinGroupMethod, joining),
     needs(CONSUME, protocol.groupHeartbeatMethod, { ...member, ...beat }),
     needs(CONSUME, protocol.leaveGroupMethod, member),
     needs(CONSUME, protocol.reserveGenerationMethod, { ...orders, group: "billing" }),
@@ -181,22 +155,15 @@ function managerMethods(consumer: number): Guarded[] {
   ];
 }
 
-const lane = {
-  topic: "orders",
-  partition: 0,
-  first: 0,
-  finished: 0,
-  lost: 0,
-  jobs: [],
-};
+const lane = { topic: "orders", partition: 0, first: 0, finished: 0, lost: 0, jobs: [] };
+/** What a commit says of one partition. */
+const position = { offset: 0, metadata: null, leaderEpoch: null };
 
 /** Methods of the broker that leads the home of the work group `mail`. */
 function homeMethods(home: { groupId: string; epoch: number }): Guarded[] {
   const group = { ...home, group: "mail" };
   const { name: method, request: codec } = protocol.joinGroupMethod;
-  const joining = { client: "c", topics: ["orders"], returning: false, instance: null } as const;
-  const session = { strategy: "range", sessionTimeoutMs: 10_000 } as const;
-  const request = codec.encode({ ...member, ...joining, ...session });
+  const request = codec.encode(joining);
   const asker = { kind: "peer", user: "", from: "a server" } as const;
   return [
     needs(CONSUME, protocol.workMethod, { ...home, ...working }),
@@ -221,15 +188,7 @@ function transactionMethods(home: { groupId: string; epoch: number }): Guarded[]
   const producer = { producerId: 1, producerEpoch: 0 };
   const own = { ...asking, ...producer, id: "a" };
   const place = { topic: "orders", partition: 0, groupId: "p/1/0" };
-  const kept = {
-    place,
-    born: 0,
-    generation: 1,
-    member: "m",
-    offset: 0,
-    metadata: null,
-    leaderEpoch: null,
-  };
+  const kept = { place, born: 0, generation: 1, member: "m", ...position };
   return [
     needs(PRODUCE_ANYWHERE, protocol.beginProducerMethod, {
       ...asking,
@@ -275,14 +234,7 @@ function brokerMethods(partition: { groupId: string; epoch: number }): Guarded[]
     needs(CONSUME, protocol.claimMethod, { ...group, born: 1, member: "m" }),
     needs(CONSUME, protocol.commitMethod, { ...group, member: "m", offset: 0 }),
     needs(CONSUME, protocol.committedOffsetMethod, { ...partition, group: "billing", born: 1 }),
-    needs(CONSUME, protocol.keepOffsetMethod, {
-      ...group,
-      born: 1,
-      offset: 0,
-      metadata: null,
-      leaderEpoch: null,
-      member: "",
-    }),
+    needs(CONSUME, protocol.keepOffsetMethod, { ...group, born: 1, ...position, member: "" }),
     needs(CONSUME, protocol.keptOffsetMethod, { ...group, born: 1 }),
     needs(CONSUME, protocol.dequeueMethod, { ...consumer, requestId, turn: 0 }),
     needs(CONSUME, protocol.consumerPositionMethod, consumer),
@@ -320,10 +272,7 @@ Deno.test("attack: a user without rights calls every method of managers and brok
   await using cluster = await WholeCluster.start();
   const register = { ...orders, kind: "consumer", partition: null } as const;
   const { id } = await cluster.ask("root", protocol.registerMethod, register);
-  const joining = managerMethods(id).find(({ name }) => name === protocol.joinGroupMethod.name)!;
-  await cluster.client("root").call(cluster.address, joining.name, joining.params, {
-    deadlineMs,
-  });
+  await cluster.ask("root", protocol.joinGroupMethod, joining);
   const { rpc } = cluster.manager.node.process;
   assertEquals(served(rpc, "clients"), names(managerMethods(id)), "what a manager serves");
   assertEquals(served(rpc, "peers"), MANAGER_PEERS, "what a manager serves to servers only");
@@ -336,7 +285,6 @@ Deno.test("attack: a user without rights calls every method of managers and brok
   }
 
   const broker = cluster.leader();
-  assert(broker !== undefined);
   const { groupId, epoch } = broker.served("orders", 0)!;
   const methods = brokerMethods({ groupId, epoch });
   const mail = await homeOfMail(cluster);
@@ -349,11 +297,7 @@ Deno.test("attack: a user without rights calls every method of managers and brok
   const unseen = request.encode({ ...mail.home, ...removal, maxWaitMs: 0 });
   const remove = () =>
     cluster.client("root").call(mail.broker.address, name, unseen, { deadlineMs });
-  assertEquals(
-    (await assertRejects(remove, TrilogError)).code,
-    "unauthorized",
-    "it is not noted",
-  );
+  assertEquals((await assertRejects(remove, TrilogError)).code, "unauthorized", "it is not noted");
   assertEquals(served(broker.process.rpc, "peers"), BROKER_PEERS);
   for (const method of methods) await refuses(cluster, broker.address, method);
 });

@@ -1,6 +1,6 @@
 /** What is open when a right ends: requests that wait for messages, and streams. */
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import {
@@ -11,7 +11,7 @@ import {
   userDirectoryMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { eventually } from "../../real_time.ts";
-import { RawKafkaClient } from "../kafka/client.ts";
+import { fetchRequest } from "../kafka/client.ts";
 import { WholeCluster } from "./whole_cluster.ts";
 
 const deadlineMs = 120_000;
@@ -39,7 +39,6 @@ Deno.test("attack: requests and streams that were open before outlive a user's r
   const producer = { requestId: "p", kind: "producer", topic, partition: null } as const;
   const { id } = await cluster.ask("root", registerMethod, producer);
   const broker = cluster.leader();
-  assert(broker !== undefined);
   const alice = { kind: "user", name: "alice" } as const;
   const mayConsume = () => broker.access.allows(alice, "consume", topic);
   await eventually("the broker knows the right", () => mayConsume());
@@ -50,10 +49,8 @@ Deno.test("attack: requests and streams that were open before outlive a user's r
   const fetched = cluster.client("alice")
     .call(broker.address, fetchMethod.name, fetchMethod.request.encode(request), { deadlineMs });
   const refused = assertRejects(() => fetched, TrilogError, "alice has no right consume");
-  const { version: knownVersion } = await cluster.ask("root", userDirectoryMethod, {
-    knownVersion: 0,
-    maxWaitMs: 0,
-  });
+  const atOnce = { knownVersion: 0, maxWaitMs: 0 };
+  const { version: knownVersion } = await cluster.ask("root", userDirectoryMethod, atOnce);
   const directory = cluster.ask("alice", userDirectoryMethod, { knownVersion, maxWaitMs });
   const hidden = assertRejects(() => directory, TrilogError, "alice has no right admin");
   const events = await fetch(`http://${cluster.httpAddress}/dashboard/events`, {
@@ -62,16 +59,9 @@ Deno.test("attack: requests and streams that were open before outlive a user's r
   });
   assertEquals(events.status, 200);
   {
-    using client = await RawKafkaClient.connect(broker.address);
-    await client.logIn("alice");
-    const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 }];
-    const read = await client.send("Fetch", 11, {
-      maxWaitMs,
-      minBytes: 1,
-      maxBytes: 1_000,
-      isolationLevel: 0,
-      topics: [{ topic, partitions }],
-    });
+    using client = await cluster.kafkaClient("alice");
+    const waiting = fetchRequest(0, { topic, maxWaitMs, maxBytes: 1_000 });
+    const read = await client.send("Fetch", 11, waiting);
     await eventually("both wait", () => broker["fetching"].waiting > 0);
     await cluster.ask("root", removeUserMethod, { requestId: "remove", user: "alice" });
     await eventually("the broker knows of it", () => !mayConsume());

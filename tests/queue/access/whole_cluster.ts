@@ -4,6 +4,7 @@
  * the name of each is the password.
  */
 
+import { assertEquals, fail } from "@std/assert";
 import { join } from "@std/path";
 import { randomIdentity } from "../../../lib/base/system_random.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
@@ -13,12 +14,17 @@ import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import type { Broker } from "../../../lib/queue/broker/broker.ts";
+import { homeOf } from "../../../lib/queue/client/homes.ts";
 import { askMethod } from "../../../lib/queue/protocol/calls.ts";
 import {
   addUserMethod,
   createTopicMethod,
   type Grant,
+  HOMES_TOPIC,
   type Method,
+  openHomesMethod,
+  UNCHANGED_SETTINGS,
+  workMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { startBroker } from "../../../lib/server/broker.ts";
 import { ClusterHttp } from "../../../lib/server/cluster_http.ts";
@@ -27,18 +33,17 @@ import { newClient } from "../../consensus/net/helpers.ts";
 import { freePort } from "../../e2e/ports.ts";
 import { eventually, serverOptions } from "../../real_time.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
+import { RawKafkaClient } from "../kafka/client.ts";
 
 const TOKEN = "the secret of this cluster";
 const DEADLINE_MS = 60_000;
 
 export const newSalt = () => crypto.getRandomValues(new Uint8Array(16));
 
-export type Started = ReturnType<typeof startManager>;
-
 export class WholeCluster {
   readonly address = `127.0.0.1:${freePort()}`;
   readonly httpAddress = `127.0.0.1:${freePort()}`;
-  readonly manager: Started;
+  readonly manager: ReturnType<typeof startManager>;
   readonly brokers: readonly Broker[];
   private readonly root = temporaryDirectory();
   private readonly clients = new Map<string, RpcClient>();
@@ -114,13 +119,27 @@ export class WholeCluster {
     return client;
   }
 
-  /** Asks the manager as a user. */
+  /** Asks a server as a user. */
   ask<Request, Answer>(
     user: string,
     method: Method<Request, Answer>,
     request: Request,
+    address = this.address,
   ): Promise<Answer> {
-    return askMethod(this.client(user), this.address, method, request, DEADLINE_MS);
+    return askMethod(this.client(user), address, method, request, DEADLINE_MS);
+  }
+
+  /** A Kafka client that has logged in as this user. */
+  async kafkaClient(user: string, address = this.leader().address): Promise<RawKafkaClient> {
+    const client = await RawKafkaClient.connect(address);
+    assertEquals(await client.logIn(user), 0);
+    return client;
+  }
+
+  /** With one partition. */
+  createTopic(name: string): Promise<unknown> {
+    const settings = { retentionBytes: 0, retentionMs: 0 };
+    return this.ask("root", createTopicMethod, { requestId: name, name, partitions: 1, settings });
   }
 
   private async fill(): Promise<void> {
@@ -131,9 +150,7 @@ export class WholeCluster {
     // The first user must administer the cluster; it is the last one that an open cluster takes.
     await add("", "root", [{ right: "admin", topics: "*" }]);
     await add("root", "alice", []);
-    const settings = { retentionBytes: 0, retentionMs: 0 };
-    const topic = { requestId: "orders", name: "orders", partitions: 1, settings };
-    await eventually("the topic is made", () => this.ask("root", createTopicMethod, topic));
+    await eventually("the topic is made", () => this.createTopic("orders"));
     await eventually("its partition has a leader", () => this.leader());
     await eventually(
       "the brokers know the users",
@@ -142,7 +159,39 @@ export class WholeCluster {
   }
 
   /** The broker that leads the partition of `orders`. */
-  leader(): Broker | undefined {
-    return this.brokers.find((broker) => broker.served("orders", 0)?.replica.status().readReady);
+  leader(): Broker {
+    const leads = (broker: Broker) => broker.served("orders", 0)?.replica.status().readReady;
+    return this.brokers.find(leads) ?? fail("no broker leads the partition");
   }
+}
+
+/** A worker of the group `mail`, which works on `orders`, says that it lives. */
+export const working = {
+  group: "mail",
+  worker: "w",
+  client: "c",
+  topics: ["orders"],
+  places: null,
+  fromEnd: false,
+  settings: UNCHANGED_SETTINGS,
+  results: [],
+  turn: 0,
+  room: 0,
+  roomBytes: 0,
+  held: null,
+  maxWaitMs: 0,
+};
+
+/** The broker that leads the home of `mail`, and that home, once the group is made. */
+export async function homeOfMail(cluster: WholeCluster) {
+  await cluster.ask("root", openHomesMethod, { topics: ["orders"] });
+  const served = (broker: Broker) => broker.served(HOMES_TOPIC, homeOf("mail"));
+  const broker = await eventually(
+    "the home of the group has a leader",
+    () => cluster.brokers.find((broker) => served(broker)?.replica.status().readReady),
+  );
+  const { groupId, epoch } = served(broker)!;
+  const home = { groupId, epoch };
+  await cluster.ask("root", workMethod, { ...home, ...working }, broker.address);
+  return { broker, home };
 }

@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { gzipSync } from "node:zlib";
 import { concatBytes, utf8, viewOf } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
@@ -21,12 +21,11 @@ import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { compressions } from "../../../lib/queue/batch/compression.ts";
 import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
 import { varintSize, writeVarint } from "../../../lib/queue/batch/varint.ts";
-import { addAll, randomBytes, randomMessages } from "./support.ts";
+import { batchWith, randomBytes, randomMessages } from "./support.ts";
 import { throwsWith } from "../../refusals.ts";
 
-function refused(bytes: Uint8Array, because = "", code = "invalid_batch"): void {
-  const error = assertThrows(() => validateBatch(bytes), TrilogError, because);
-  assertEquals(error.code, code);
+function refused(bytes: Uint8Array, because = "", code: ErrorCode = "invalid_batch"): void {
+  throwsWith(code, () => validateBatch(bytes), because);
 }
 
 /** A batch of `count` small messages. */
@@ -49,32 +48,19 @@ for (const compression of compressions) {
     const random = new Prng(11);
     for (let run = 0; run < 40; run += 1) {
       const messages = randomMessages(random, random.between(1, 60));
+      const producer = { producerId: 2 ** 40 + run, producerEpoch: 3, baseSequence: run };
       const builder = new BatchBuilder(random.below(200));
-      addAll(builder, messages);
-      assertEquals(builder.count, messages.length);
-      const batch = builder.finish({
-        producerId: 2 ** 40 + run,
-        producerEpoch: 3,
-        baseSequence: run,
-        compression,
-      });
+      const batch = batchWith(messages, { ...producer, compression }, builder);
       const header = validateBatch(batch);
+      const { producerId, producerEpoch, baseSequence } = header;
+      assertEquals({ producerId, producerEpoch, baseSequence }, producer);
       assertEquals(header.count, messages.length);
-      assertEquals(header.producerId, 2 ** 40 + run);
-      assertEquals(header.producerEpoch, 3);
-      assertEquals(header.baseSequence, run);
       assertEquals(header.maxTimestampMs, Math.max(...messages.map((one) => one.timestampMs)));
       patchBaseOffset(batch, 2 ** 45, 9);
-      const read = [...recordsOf(batch)];
-      assertEquals(
-        read,
-        messages.map((message, at) => ({
-          offset: 2 ** 45 + at,
-          // Random bytes do not get smaller: such a batch stays as it is.
-          compression: header.compression,
-          ...message,
-        })),
-      );
+      // Random bytes do not get smaller: such a batch stays as it is.
+      const stored = { compression: header.compression };
+      const expected = messages.map((one, at) => ({ offset: 2 ** 45 + at, ...stored, ...one }));
+      assertEquals([...recordsOf(batch)], expected);
       assertEquals(validateBatch(batch).leaderEpoch, 9);
     }
   });
@@ -92,9 +78,7 @@ Deno.test("compression makes a repetitive batch smaller and says so in its heade
 });
 
 Deno.test("records that compression would enlarge are stored as they are", () => {
-  const builder = new BatchBuilder();
-  builder.add(null, randomBytes(new Prng(5), 300), 0);
-  const batch = builder.finish({ compression: "gzip" });
+  const batch = batchWith([{ value: randomBytes(new Prng(5), 300) }], { compression: "gzip" });
   assertEquals(validateBatch(batch).compression, "none");
 });
 
@@ -233,9 +217,7 @@ Deno.test("a length field that would not advance or would go back is refused", (
 });
 
 Deno.test("the first message at or after a time is found by the producers' timestamps", () => {
-  const builder = new BatchBuilder();
-  for (const timestampMs of [50, 10, 70, 60]) builder.add(null, null, timestampMs);
-  const batch = builder.finish();
+  const batch = batchWith([50, 10, 70, 60].map((timestampMs) => ({ timestampMs })));
   patchBaseOffset(batch, 100, 0);
   const found = [0, 50, 51, 70, 71].map((time) => firstOffsetAt(batch, time));
   assertEquals(found, [100, 100, 102, 102, null]);
@@ -271,9 +253,8 @@ Deno.test("random damage ends in a value or in invalid_batch, never in anything 
   const random = new Prng(42);
   let accepted = 0;
   for (let run = 0; run < 6_000; run += 1) {
-    const builder = new BatchBuilder();
-    addAll(builder, randomMessages(random, random.between(1, 6)));
-    let bytes = builder.finish({ compression: random.pick(compressions) }).slice();
+    const messages = randomMessages(random, random.between(1, 6));
+    let bytes = batchWith(messages, { compression: random.pick(compressions) }).slice();
     for (let flip = random.between(1, 8); flip > 0; flip -= 1) {
       bytes[random.below(bytes.length)] = random.below(256);
     }
@@ -294,13 +275,8 @@ Deno.test("random damage ends in a value or in invalid_batch, never in anything 
 });
 
 Deno.test("attack 11: a message with a time that no calendar has is refused", () => {
-  for (const timestampMs of [Number.MAX_SAFE_INTEGER, limits.timestampMs + 1]) {
-    const builder = new BatchBuilder();
-    builder.add(null, utf8("x"), timestampMs);
-    const error = assertThrows(() => validateBatch(builder.finish()), TrilogError);
-    assertEquals([error.code, error.message.includes("timestamp")], ["invalid_batch", true]);
-  }
-  const latest = new BatchBuilder();
-  latest.add(null, utf8("x"), limits.timestampMs);
-  assertEquals(validateBatch(latest.finish()).maxTimestampMs, limits.timestampMs);
+  const batchAt = (timestampMs: number) => batchWith([{ value: utf8("x"), timestampMs }]);
+  refused(batchAt(Number.MAX_SAFE_INTEGER), "timestamp");
+  refused(batchAt(limits.timestampMs + 1), "timestamp");
+  assertEquals(validateBatch(batchAt(limits.timestampMs)).maxTimestampMs, limits.timestampMs);
 });

@@ -5,7 +5,7 @@ import { Prng } from "../../../lib/base/prng.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
 import { compress, decompress } from "../../../lib/queue/batch/compression.ts";
 import { xxHash32 } from "../../../lib/queue/batch/xxhash32.ts";
-import { fromBase64, randomBytes } from "./support.ts";
+import { randomBytes } from "./support.ts";
 import { throwsWith } from "../../refusals.ts";
 /** Written by libsnappy 1.1.9, the lz4 tool 1.9.4, python-lz4 and kafka-python 2.0.2. */
 import recorded from "./recorded.json" with { type: "json" };
@@ -21,7 +21,7 @@ const text = utf8(
 for (const codec of codecs) {
   for (const [name, data] of Object.entries(recorded[codec])) {
     Deno.test(`${codec} of another program is read: ${name}`, () => {
-      const unpacked = decompress(codec, fromBase64(data), LIMIT);
+      const unpacked = decompress(codec, Uint8Array.fromBase64(data), LIMIT);
       assert(unpacked.length >= 1_500);
       assertEquals(unpacked, text.subarray(0, unpacked.length));
     });
@@ -46,7 +46,7 @@ for (const codec of codecs) {
   Deno.test(`damaged and made-up ${codec} data ends in a value or is refused`, () => {
     const random = new Prng(22);
     const samples = [
-      ...Object.values(recorded[codec]).map(fromBase64),
+      ...Object.values(recorded[codec]).map((data) => Uint8Array.fromBase64(data)),
       compress(codec, text.subarray(0, 3_000)),
     ];
     let refused = 0;
@@ -64,7 +64,7 @@ for (const codec of codecs) {
   });
 
   Deno.test(`a batch that kafka-python compressed with ${codec} is read`, () => {
-    const batch = fromBase64(recorded.v2[codec]);
+    const batch = Uint8Array.fromBase64(recorded.v2[codec]);
     assertEquals(validateBatch(batch).compression, codec);
     const read = [...recordsOf(batch)];
     assertEquals(read.map(({ key }) => key && displayText(key)), ["key 0", null, "key 2"]);
@@ -94,7 +94,7 @@ Deno.test("memory is set aside for what is there, not for what is claimed", () =
 });
 
 Deno.test("an lz4 frame is refused where one of its checksums is wrong", () => {
-  const [, withSums] = Object.values(recorded.lz4).map(fromBase64);
+  const [, withSums] = Object.values(recorded.lz4).map((data) => Uint8Array.fromBase64(data));
   const place = { header: 14, block: 15 + 4 + viewOf(withSums).getUint32(15, true), end: -1 };
   for (const at of Object.values(place)) {
     const changed = withSums.slice();
@@ -121,8 +121,7 @@ Deno.test("data that hardly shrinks returns from every codec, and one byte less 
       const packed = compress(codec, bytes);
       assertEquals(decompress(codec, packed, Math.max(1, length)), bytes, `${codec} ${length}`);
       if (length < 2) continue;
-      const error = assertThrows(() => decompress(codec, packed, length - 1), TrilogError);
-      assertEquals(error.code, "message_too_large", codec);
+      throwsWith("message_too_large", () => decompress(codec, packed, length - 1));
     }
   }
 });
@@ -131,12 +130,6 @@ Deno.test("attack: bytes behind the compressed data are refused, and not passed 
   const bytes = utf8("x".repeat(1_000));
   for (const codec of ["gzip", "zstd", "snappy", "lz4"] as const) {
     const longer = concatBytes([compress(codec, bytes), new Uint8Array(9).fill(5)]);
-    const error = assertThrows(
-      () => decompress(codec, longer, LIMIT),
-      TrilogError,
-      undefined,
-      codec,
-    );
-    assertEquals(error.code, "invalid_batch", codec);
+    throwsWith("invalid_batch", () => decompress(codec, longer, LIMIT));
   }
 });

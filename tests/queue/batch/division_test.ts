@@ -4,20 +4,16 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
 import { divideBatch, isDivisible } from "../../../lib/queue/batch/division.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { largeBatch, lineOf } from "./large_batch.ts";
 
 const COUNT = 4_000;
 
-function counted() {
-  const pauses = { count: 0, endAfter: Infinity };
-  const pause = () => {
-    pauses.count += 1;
-    const isOver = pauses.count > pauses.endAfter;
-    return isOver
-      ? Promise.reject(new TrilogError("connection_closed", "left"))
-      : Promise.resolve();
-  };
-  return { pauses, pause };
+/** Pauses that are counted; the one after `most` rejects. */
+function counted(most = Infinity) {
+  const pauses = { count: 0 };
+  const left = new TrilogError("connection_closed", "left");
+  return { pauses, pause: () => ++pauses.count > most ? Promise.reject(left) : Promise.resolve() };
 }
 
 for (const compression of ["gzip", "zstd"] as const) {
@@ -45,14 +41,12 @@ for (const compression of ["gzip", "zstd"] as const) {
   });
 
   Deno.test(`a division ends when its pause rejects, or its batch is not right, ${compression}`, async () => {
-    const ended = counted();
-    ended.pauses.endAfter = 3;
-    const divide = (batch: Uint8Array, pause = counted().pause) => divideBatch(batch, pause);
-    const error = await assertRejects(
-      () => divide(largeBatch(COUNT, compression), ended.pause),
-      TrilogError,
+    const { pauses, pause } = counted(3);
+    await rejectsWith(
+      "connection_closed",
+      () => divideBatch(largeBatch(COUNT, compression), pause),
     );
-    assertEquals([error.code, ended.pauses.count], ["connection_closed", 4]);
+    assertEquals(pauses.count, 4);
     const long = (bytes: number) => () => "x".repeat(bytes);
     const refusals: [Uint8Array, string][] = [
       [largeBatch(20, compression, -1, long(1_000_000)), "when unpacked"],
@@ -60,7 +54,7 @@ for (const compression of ["gzip", "zstd"] as const) {
       [largeBatch(COUNT, compression).fill(1, 100, 200), "cannot be decompressed"],
     ];
     for (const [batch, because] of refusals) {
-      await assertRejects(() => divide(batch), TrilogError, because);
+      await assertRejects(() => divideBatch(batch, counted().pause), TrilogError, because);
     }
   });
 }

@@ -6,7 +6,6 @@ import { concatBytes, displayText, utf8 } from "../../../lib/base/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { patchBaseOffset } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
-import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { type Compression, compressionCodes } from "../../../lib/queue/batch/compression.ts";
 import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
 import { murmur2 } from "../../../lib/queue/batch/murmur2.ts";
@@ -16,7 +15,7 @@ import encodeRecord from "kafkajs/src/protocol/recordBatch/record/v0/index.js";
 import Decoder from "kafkajs/src/protocol/decoder.js";
 import kafkaCrc32c from "kafkajs/src/protocol/recordBatch/crc32C/index.js";
 import kafkaMurmur2 from "kafkajs/src/producer/partitioners/default/murmur2.js";
-import { randomBytes, randomMessages } from "./support.ts";
+import { batchWith, randomBytes, randomMessages } from "./support.ts";
 
 /** A record as the decoder of kafkajs returns it; the package declares no types for it. */
 interface KafkaRecord {
@@ -27,41 +26,26 @@ interface KafkaRecord {
   readonly headers: Record<string, Uint8Array | null>;
 }
 
-/** What both sides know of a message. */
-interface Plain {
-  readonly offset: string;
-  readonly timestamp: string;
-  readonly key: string | null;
-  readonly value: string | null;
-  readonly headers: Record<string, string | null>;
-}
+const hex = (bytes: Uint8Array | null) => bytes?.toHex() ?? null;
 
-const hex = (bytes: Uint8Array | null) =>
-  bytes === null ? null : Buffer.from(bytes).toString("hex");
-
-async function readByKafka(batch: Uint8Array) {
-  const decoded = await decodeBatch(new Decoder(Buffer.from(batch)));
+/** A record as texts, which compare alike whoever has read it. */
+function plain({ offset, timestamp, key, value, headers }: KafkaRecord) {
+  const named = Object.entries(headers).map(([name, value]) => [name, hex(value)]);
   return {
-    ...decoded,
-    plain: decoded.records.map((record: KafkaRecord): Plain => ({
-      offset: record.offset,
-      timestamp: record.timestamp,
-      key: hex(record.key),
-      value: hex(record.value),
-      headers: Object.fromEntries(
-        Object.entries(record.headers).map(([name, value]) => [name, hex(value)]),
-      ),
-    })),
+    offset,
+    timestamp,
+    key: hex(key),
+    value: hex(value),
+    headers: Object.fromEntries(named),
   };
 }
 
-function readByUs(batch: Uint8Array): Plain[] {
+function readByUs(batch: Uint8Array): KafkaRecord[] {
   return [...recordsOf(batch)].map((record) => ({
+    ...record,
     offset: String(record.offset),
     timestamp: String(record.timestampMs),
-    key: hex(record.key),
-    value: hex(record.value),
-    headers: Object.fromEntries(record.headers.map(({ key, value }) => [key, hex(value)])),
+    headers: Object.fromEntries(record.headers.map(({ key, value }) => [key, value])),
   }));
 }
 
@@ -69,21 +53,13 @@ for (const compression of ["none", "gzip"] as const satisfies readonly Compressi
   Deno.test(`kafkajs reads our batches, compression ${compression}`, async () => {
     const random = new Prng(3);
     for (let run = 0; run < 20; run += 1) {
-      const builder = new BatchBuilder();
       const messages = randomMessages(random, random.between(1, 40));
-      for (const { key, value, timestampMs, headers } of messages) {
-        builder.add(key, value, timestampMs, headers);
-      }
-      const batch = builder.finish({
-        producerId: 4_000_000_000_000,
-        producerEpoch: 12,
-        baseSequence: 77,
-        compression,
-      });
+      const producer = { producerId: 4_000_000_000_000, producerEpoch: 12, baseSequence: 77 };
+      const batch = batchWith(messages, { ...producer, compression });
       patchBaseOffset(batch, 5_000_000_000, 6);
-      const decoded = await readByKafka(batch);
-      assertEquals(decoded.plain, readByUs(batch));
-      assertEquals(decoded.plain.length, messages.length);
+      const decoded = await decodeBatch(new Decoder(Buffer.from(batch)));
+      assertEquals(decoded.records.map(plain), readByUs(batch).map(plain));
+      assertEquals(decoded.records.length, messages.length);
       assertEquals(decoded.firstOffset, "5000000000");
       assertEquals(decoded.partitionLeaderEpoch, 6);
       assertEquals(decoded.producerId, "4000000000000");
@@ -120,11 +96,7 @@ for (const compression of ["none", "gzip"] as const satisfies readonly Compressi
     assertEquals([header.producerId, header.producerEpoch, header.baseSequence], [99, 4, 1_000]);
     const read = [...recordsOf(batch)];
     assertEquals(read.map((record) => record.timestampMs), timestamps);
-    assertEquals(read.map((record) => record.key && displayText(record.key)), [
-      null,
-      "key 1",
-      "key 2",
-    ]);
+    assertEquals(read.map(({ key }) => key && displayText(key)), [null, "key 1", "key 2"]);
     assertEquals(displayText(read[1].value!), "value 1, ".repeat(30));
     assertEquals(read[2].headers, [{ key: "colour", value: utf8("blue") }]);
   });
@@ -141,9 +113,7 @@ Deno.test("checksum and key hash agree with kafkajs on random bytes", () => {
 
 Deno.test("batches that follow each other in an answer are read by kafkajs one by one", async () => {
   const parts = [0, 1].map((at) => {
-    const builder = new BatchBuilder();
-    builder.add(null, utf8(`batch ${at}`), 5);
-    const batch = builder.finish();
+    const batch = batchWith([{ value: utf8(`batch ${at}`), timestampMs: 5 }]);
     patchBaseOffset(batch, at, 0);
     return batch;
   });

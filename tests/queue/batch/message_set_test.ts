@@ -1,13 +1,13 @@
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { crc32 } from "node:zlib";
 import { concatBytes, displayText, utf8, viewOf } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
 import { compress } from "../../../lib/queue/batch/compression.ts";
 import { batchOfMessageSet, isMessageSet } from "../../../lib/queue/batch/message_set.ts";
-import { fromBase64 } from "./support.ts";
+import { throwsWith } from "../../refusals.ts";
 /** Written by kafka-python 2.0.2. */
 import recorded from "./recorded.json" with { type: "json" };
 
@@ -15,8 +15,8 @@ const ARRIVED_MS = 1_800_000_000_000;
 
 for (const { magic, compression, set } of recorded.old) {
   Deno.test(`a set of format ${magic}, compression ${compression}, becomes a batch`, () => {
-    assert(isMessageSet(fromBase64(set)));
-    const batch = batchOfMessageSet(fromBase64(set), ARRIVED_MS);
+    assert(isMessageSet(Uint8Array.fromBase64(set)));
+    const batch = batchOfMessageSet(Uint8Array.fromBase64(set), ARRIVED_MS);
     assert(!isMessageSet(batch));
     const header = validateBatch(batch);
     assertEquals([header.compression, header.count, header.producerId], [compression, 3, -1]);
@@ -50,9 +50,8 @@ function sealed(bytes: Uint8Array): Uint8Array {
   return bytes;
 }
 
-function refused(set: Uint8Array, because: string, code = "invalid_batch"): void {
-  const error = assertThrows(() => batchOfMessageSet(set, 0), TrilogError, because);
-  assertEquals(error.code, code);
+function refused(set: Uint8Array, because: string, code: ErrorCode = "invalid_batch"): void {
+  throwsWith(code, () => batchOfMessageSet(set, 0), because);
 }
 
 Deno.test("a set that is damaged, cut off or too large is refused, and says why", () => {
@@ -81,7 +80,7 @@ Deno.test("a set that is damaged, cut off or too large is refused, and says why"
 
 Deno.test("any damage to a set ends in a batch or in a refusal", () => {
   const random = new Prng(31);
-  const sets = recorded.old.map(({ set }) => fromBase64(set));
+  const sets = recorded.old.map(({ set }) => Uint8Array.fromBase64(set));
   for (let run = 0; run < 5_000; run += 1) {
     const set = random.pick(sets).slice();
     set[random.below(random.chance(0.5) ? 40 : set.length)] = random.below(256);

@@ -1,8 +1,12 @@
 /** What the tests of the batch codec share. */
 
+import { assertEquals } from "@std/assert";
 import type { Prng } from "../../../lib/base/prng.ts";
-import type { RecordHeader } from "../../../lib/queue/batch/batch_writer.ts";
-import type { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
+import {
+  BatchBuilder,
+  type FinishOptions,
+  type RecordHeader,
+} from "../../../lib/queue/batch/batch_writer.ts";
 
 /** A message as a test describes it. */
 export interface Message {
@@ -15,10 +19,6 @@ export interface Message {
 /** `alphabet`: how many different bytes there may be. */
 export function randomBytes(random: Prng, length: number, alphabet = 256): Uint8Array {
   return Uint8Array.from({ length }, () => random.below(alphabet));
-}
-
-export function fromBase64(text: string): Uint8Array {
-  return Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 }
 
 /** Messages with null, empty and ordinary parts and timestamps that go both ways. */
@@ -35,8 +35,15 @@ export function randomMessages(random: Prng, count: number): Message[] {
   }));
 }
 
-export function addAll(builder: BatchBuilder, messages: readonly Message[]): void {
-  for (const { key, value, timestampMs, headers } of messages) {
+/** What a message leaves out is null, or 0 for its time. */
+export function batchWith(
+  messages: readonly Partial<Message>[],
+  options: FinishOptions = {},
+  builder = new BatchBuilder(),
+): Uint8Array {
+  for (const { key = null, value = null, timestampMs = 0, headers } of messages) {
     builder.add(key, value, timestampMs, headers);
   }
+  assertEquals(builder.count, messages.length);
+  return builder.finish(options);
 }

@@ -1,7 +1,6 @@
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
 import { murmur2, partitionOfKey } from "../../../lib/queue/batch/murmur2.ts";
 import {
@@ -11,6 +10,7 @@ import {
   writeVarint,
   writeVarlong,
 } from "../../../lib/queue/batch/varint.ts";
+import { throwsWith } from "../../refusals.ts";
 
 Deno.test("CRC-32C answers the vectors of RFC 3720 and the usual check string", () => {
   assertEquals(crc32c(utf8("123456789")), 0xe3069283);
@@ -93,18 +93,14 @@ function bigVarlong(value: bigint): number[] {
 
 Deno.test("numbers that are cut off or too wide are refused as an invalid batch", () => {
   const wide = new Uint8Array(11).fill(0xff);
-  for (
-    const read of [
-      () => new VarintReader(wide, 0, 1).varint(),
-      () => new VarintReader(wide, 0, 11).varint(),
-      () => new VarintReader(wide, 0, 11).varlong(),
-      () => new VarintReader(Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0x1f), 0, 5).varint(),
-      () => new VarintReader(Uint8Array.of(...wide.subarray(0, 8), 1), 0, 9).varlong(),
-      () => new VarintReader(wide, 0, 4).skip(5),
-      () => new VarintReader(wide, 0, 4).skip(-1),
-    ]
-  ) {
-    const error = assertThrows(read, TrilogError);
-    assert(error.code === "invalid_batch");
-  }
+  const reads = [
+    () => new VarintReader(wide, 0, 1).varint(),
+    () => new VarintReader(wide, 0, 11).varint(),
+    () => new VarintReader(wide, 0, 11).varlong(),
+    () => new VarintReader(Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0x1f), 0, 5).varint(),
+    () => new VarintReader(Uint8Array.of(...wide.subarray(0, 8), 1), 0, 9).varlong(),
+    () => new VarintReader(wide, 0, 4).skip(5),
+    () => new VarintReader(wide, 0, 4).skip(-1),
+  ];
+  for (const read of reads) throwsWith("invalid_batch", read);
 });

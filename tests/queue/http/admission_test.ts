@@ -3,11 +3,11 @@ import { utf8 } from "../../../lib/base/bytes.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { Access } from "../../../lib/queue/access/access.ts";
 import type { Grant } from "../../../lib/queue/protocol/users.ts";
-import { Api } from "./api_fixture.ts";
+import { Api, type Asked } from "./api_fixture.ts";
 
 const newSalt = () => new Uint8Array(16).fill(1);
 
-function basic(name: string, password: string) {
+function basic(name: string, password = `password of ${name}`) {
   return { authorization: `Basic ${btoa(`${name}:${password}`)}` };
 }
 
@@ -21,22 +21,23 @@ function accessOf(users: Readonly<Record<string, readonly Grant[]>>): Access {
   return access;
 }
 
+/** What the browser of a user sends after it has signed in. */
+async function signIn(api: Api, user: string): Promise<Asked> {
+  const { headers } = await api.ask("POST /session", {}, basic(user));
+  return { headers: { cookie: headers["set-cookie"].split(";")[0] } };
+}
+
 Deno.test("a user asks over HTTP for what its rights allow, and for nothing without its password", async () => {
   const access = accessOf({
     root: [{ right: "admin", topics: "*" }],
     shop: [{ right: "produce", topics: "orders" }],
   });
   const api = new Api({ access, token: "for-clients" });
-  const root = basic("root", "password of root");
-  const shop = basic("shop", "password of shop");
+  const root = basic("root");
+  const shop = basic("shop");
   await api.refuses(401, "unauthorized", "POST /topics", { name: "orders" });
-  await api.refuses(
-    401,
-    "unauthorized",
-    "GET /topics",
-    undefined,
-    basic("shop", "password of root"),
-  );
+  const impostor = basic("shop", "password of root");
+  await api.refuses(401, "unauthorized", "GET /topics", undefined, impostor);
   await api.refuses(403, "not_authorized", "POST /topics", { name: "orders" }, shop);
   assertEquals((await api.ask("POST /topics", { name: "orders" }, root)).http, 200);
   const { producer_id } = await api.ask("POST /producer/register", { topic: "orders" }, shop);
@@ -49,14 +50,14 @@ Deno.test("a user asks over HTTP for what its rights allow, and for nothing with
   const { consumer_id } = await api.ask("POST /consumer/register", register, bearer);
   await api.refuses(403, "not_authorized", "DELETE /consumer", { consumer_id }, shop);
   await api.refuses(403, "not_authorized", "POST /brokers/drain", { broker: "b1" }, shop);
-  assertEquals((await api.ask("GET /topics", undefined, shop)).http, 200);
+  assertEquals(await api.admits(shop), 200);
 });
 
 Deno.test("a password is right in either encoding that clients send, and no other one is", async () => {
   const api = new Api({ access: accessOf({ "jürgen": [{ right: "admin", topics: "*" }] }) });
   const login = async (text: string, encode: (text: string) => Uint8Array) => {
     const headers = { authorization: `Basic ${encode(text).toBase64()}` };
-    return (await api.ask("GET /topics", undefined, { headers })).http;
+    return await api.admits({ headers });
   };
   const latin1 = (text: string) => new Uint8Array([...text].map((letter) => letter.charCodeAt(0)));
   assertEquals(await login("jürgen:password of jürgen", utf8), 200);
@@ -66,7 +67,7 @@ Deno.test("a password is right in either encoding that clients send, and no othe
 
 Deno.test("an address that guesses a password is refused, others log in meanwhile", async () => {
   const api = new Api({ access: accessOf({ root: [{ right: "admin", topics: "*" }] }) });
-  const right = basic("root", "password of root");
+  const right = basic("root");
   const ask = async (from: string, authorization: string) => {
     const { http, code } = await api.ask("GET /topics", undefined, { authorization, from });
     return `${http} ${code}`;
@@ -88,9 +89,9 @@ Deno.test("an address that guesses a password is refused, others log in meanwhil
 Deno.test("a changed password ends a remembered login, and a removed user's too", async () => {
   const access = accessOf({ root: [{ right: "admin", topics: "*" }] });
   const api = new Api({ access });
-  const root = basic("root", "password of root");
-  assertEquals((await api.ask("GET /topics", undefined, root)).http, 200);
-  assertEquals((await api.ask("GET /topics", undefined, root)).http, 200);
+  const root = basic("root");
+  assertEquals(await api.admits(root), 200);
+  assertEquals(await api.admits(root), 200);
   access.take(3, [userOf("root", [], "another")]);
   await api.refuses(401, "unauthorized", "GET /topics", undefined, root);
   access.take(4, []);
@@ -101,34 +102,28 @@ Deno.test("attack: the session of a browser outlives the user and the password",
   const grants: readonly Grant[] = [{ right: "admin", topics: "*" }];
   const access = accessOf({ root: grants, ann: grants });
   const api = new Api({ access });
-  const ann = basic("ann", "password of ann");
-  const { headers } = await api.ask("POST /session", undefined, ann);
-  const session = { headers: { cookie: headers["set-cookie"].split(";")[0] } };
-  assertEquals((await api.ask("GET /topics", undefined, session)).http, 200);
+  const session = await signIn(api, "ann");
+  assertEquals(await api.admits(session), 200);
   const root = userOf("root", grants, "r");
   access.take(3, [root, userOf("ann", grants)]);
-  assertEquals((await api.ask("GET /topics", undefined, session)).http, 200);
+  assertEquals(await api.admits(session), 200);
   access.take(4, [root, userOf("ann", grants, "another")]);
-  assertEquals((await api.ask("GET /topics", undefined, session)).http, 401);
+  assertEquals(await api.admits(session), 401);
   access.take(5, [root]);
-  assertEquals((await api.ask("GET /topics", undefined, session)).http, 401);
+  assertEquals(await api.admits(session), 401);
 });
 
 Deno.test("attack: a user signs in until the sessions of all others have ended", async () => {
   const api = new Api({ access: accessOf({ root: [], ann: [] }) });
-  const signIn = async (user: string) => {
-    const { headers } = await api.ask("POST /session", {}, basic(user, `password of ${user}`));
-    return { headers: { cookie: headers["set-cookie"].split(";")[0] } };
-  };
-  const [root, first] = [await signIn("root"), await signIn("ann")];
-  for (let at = 0; at < 300; at += 1) await signIn("ann");
-  assertEquals((await api.ask("GET /topics", undefined, root)).http, 200);
-  assertEquals((await api.ask("GET /topics", undefined, first)).http, 401);
+  const [root, first] = [await signIn(api, "root"), await signIn(api, "ann")];
+  for (let at = 0; at < 300; at += 1) await signIn(api, "ann");
+  assertEquals(await api.admits(root), 200);
+  assertEquals(await api.admits(first), 401);
 });
 
 Deno.test("before the users are known only the token proves anything", async () => {
   const access = new Access(false);
-  const shop = basic("shop", "password of shop");
+  const shop = basic("shop");
   const open = new Api({ access });
   await open.refuses(503, "unavailable", "GET /topics");
   await open.refuses(503, "unavailable", "GET /topics", undefined, shop);
@@ -136,18 +131,17 @@ Deno.test("before the users are known only the token proves anything", async () 
   await closed.refuses(401, "unauthorized", "GET /topics");
   await closed.refuses(503, "unavailable", "GET /topics", undefined, shop);
   const bearer = { authorization: "Bearer for-clients" };
-  assertEquals((await closed.ask("GET /topics", undefined, bearer)).http, 200);
+  assertEquals(await closed.admits(bearer), 200);
 });
 
 Deno.test("a request id that two users send is no repeat", async () => {
   const admin: Grant = { right: "admin", topics: "*" };
   const api = new Api({ access: accessOf({ one: [admin], two: [admin] }) });
-  await api.ask("POST /topics", { name: "orders" }, basic("one", "password of one"));
+  await api.ask("POST /topics", { name: "orders" }, basic("one"));
   for (const kind of ["producer", "consumer"]) {
     const register = async (user: string) => {
       const request = { topic: "orders", request_id: "1" };
-      const login = basic(user, `password of ${user}`);
-      return (await api.ask(`POST /${kind}/register`, request, login))[`${kind}_id`];
+      return (await api.ask(`POST /${kind}/register`, request, basic(user)))[`${kind}_id`];
     };
     assertEquals([await register("one"), await register("two"), await register("one")], [1, 2, 1]);
   }

@@ -40,7 +40,7 @@ export class Api {
   constructor(
     options: {
       readonly token?: string;
-      readonly observation?: Observation;
+      readonly observation?: Partial<Observation>;
       readonly access?: Access;
     } = {},
     readonly queue: FakeQueue = new FakeQueue(),
@@ -50,7 +50,7 @@ export class Api {
     this.api = new HttpApi({
       queue: this.queue,
       managers: this.queue.managers,
-      observation: options.observation ?? observation,
+      observation: { ...observation, ...options.observation },
       logger: silentLogger,
       admission: new Admission({
         token: options.token ?? "",
@@ -87,6 +87,11 @@ export class Api {
     return { http: status, headers, ...JSON.parse(text) };
   }
 
+  /** The HTTP status with which a client gets the list of topics. */
+  async admits(asked?: Asked): Promise<number> {
+    return (await this.ask("GET /topics", undefined, asked)).http;
+  }
+
   /** The answer without its form, which must be a success. */
   async done(line: string, parameters: object): Promise<Answered> {
     const answer = await this.ask(line, parameters);
@@ -117,12 +122,8 @@ export class Api {
   }
 
   widen(name: string, partitions: number): void {
-    this.queue.cluster.run(alterTopic, {
-      name,
-      partitions,
-      retentionBytes: null,
-      retentionMs: null,
-    });
+    const unchanged = { retentionBytes: null, retentionMs: null };
+    this.queue.cluster.run(alterTopic, { name, partitions, ...unchanged });
   }
 
   async producer(topic: string): Promise<number> {

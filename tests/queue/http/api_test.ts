@@ -94,10 +94,7 @@ Deno.test("with a token every route but /health needs it, and none without", asy
     }
   }
   for (const authorization of ["Bearer s3cret", "bearer  s3cret"]) {
-    assertEquals(
-      (await api.ask("GET /topics", undefined, { headers: { authorization } })).http,
-      200,
-    );
+    assertEquals(await api.admits({ authorization }), 200);
   }
   for (const line of ["GET /health", "GET /health/live", "GET /health/ready"]) {
     assertEquals((await api.ask(line)).http, 200);
@@ -226,10 +223,7 @@ Deno.test("a broker is drained, taken back and removed by name", async () => {
 
 Deno.test("a manager without a quorum lives and is not ready", async () => {
   const gone = new TrilogError("unavailable", "Cannot reach a quorum: m1 at 10.0.0.1 is silent");
-  const metrics = () => Promise.resolve([]);
-  const api = new Api({
-    observation: { name: "m2", ready: () => Promise.reject(gone), metrics },
-  });
+  const api = new Api({ observation: { name: "m2", ready: () => Promise.reject(gone) } });
   for (const path of ["/health", "/health/ready"]) {
     const { http, status, live, ready, headers, message } = await api.ask(`GET ${path}`);
     assertEquals([http, status, live, ready], [503, "failure", true, false]);

@@ -10,6 +10,7 @@ const HOST = "127.0.0.1:9201";
 const AGENT = "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 Chrome/140.0.0.0 Safari/537.36";
 const page: Headers = { host: HOST, "user-agent": AGENT };
 const json = "application/json";
+const form = "application/x-www-form-urlencoded";
 
 /** HTTP status of a request with these headers, and no token needed. */
 async function statusOf(line: string, headers: Headers, parameters?: object): Promise<number> {
@@ -22,14 +23,7 @@ Deno.test("a page of another site cannot change anything by a form, a script or 
     ["POST /topics", { ...page, origin: "https://evil.example", "content-type": "text/plain" }],
     // A form; in a sandboxed frame its origin is hidden.
     ["POST /topics", { ...page, origin: "null", "content-type": "text/plain" }],
-    [
-      "POST /topics",
-      {
-        ...page,
-        origin: `https://evil.example`,
-        "content-type": "application/x-www-form-urlencoded",
-      },
-    ],
+    ["POST /topics", { ...page, origin: "https://evil.example", "content-type": form }],
     ["POST /topics", { ...page, origin: "https://evil.example", "content-type": json }],
     // Another port of this machine is another origin.
     ["POST /topics", { ...page, origin: "http://127.0.0.1:9202", "content-type": json }],
@@ -72,7 +66,7 @@ Deno.test("pages of this server, and scripts with any content type, work", async
   const own = { ...page, origin: `http://${HOST}`, "content-type": `${json}; charset=utf-8` };
   const scripts: Headers[] = [
     own,
-    { host: HOST, "user-agent": "curl/8.5.0", "content-type": "application/x-www-form-urlencoded" },
+    { host: HOST, "user-agent": "curl/8.5.0", "content-type": form },
     { host: HOST, "user-agent": "python-requests/2.31.0" },
     { host: HOST, "user-agent": "Mozilla/5.0 (Windows NT; en-US) WindowsPowerShell/5.1.22621" },
     {},

@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
+import { batchWith } from "../batch/support.ts";
 import { Api } from "./api_fixture.ts";
 
 /** A topic with a producer, a consumer and messages named by partition and number. */
@@ -286,21 +286,15 @@ Deno.test("a message that retention takes before it is read is passed over", asy
 
 Deno.test("messages that other producers put into one batch come one at a time", async () => {
   const { api, consumer } = await filled(1, 0);
-  const builder = new BatchBuilder();
   const messages = ["a", "b", "c", "d"];
-  for (const message of messages) builder.add(null, utf8(message), 1_000);
-  api.queue.partition("t", 0).propose(builder.finish());
+  api.queue.partition("t", 0).propose(batchWith(messages.map((text) => ({ value: utf8(text) }))));
   assertEquals(await api.drain("t", consumer), messages);
 });
 
 Deno.test("what is no text is given in base64 as well", async () => {
   const { api, consumer } = await filled(1, 0);
   const values = [new Uint8Array([0xff, 0x41]), utf8("\ufeffé"), null];
-  for (const value of values) {
-    const builder = new BatchBuilder();
-    builder.add(null, value, 1_000);
-    api.queue.partition("t", 0).propose(builder.finish());
-  }
+  for (const value of values) api.queue.partition("t", 0).propose(batchWith([{ value }]));
   const consume = () => api.next("t", consumer);
   const binary = await consume();
   assertEquals([binary.message, binary.message_base64], ["\ufffdA", "/0E="]);
@@ -334,12 +328,8 @@ Deno.test("a deletion that broke off has the consumer refused and can be finishe
 });
 
 Deno.test("behind a message the partition is asked once, also where another manager came between", async () => {
-  const api = new Api();
+  const { api, consumer } = await filled(1, 4);
   const other = new Api({}, api.queue);
-  await api.topic("t");
-  const producer = await api.producer("t");
-  for (const message of ["a", "b", "c", "d"]) await api.produce("t", producer, message);
-  const consumer = await api.consumer("t");
   const consume = async (manager: Api) => {
     const from = api.queue.asked.length;
     const { message } = await manager.next("t", consumer);
@@ -347,10 +337,10 @@ Deno.test("behind a message the partition is asked once, also where another mana
   };
   const position = "broker.consumer_position";
   const dequeue = "broker.dequeue";
-  assertEquals(await consume(api), ["a", position, dequeue]);
-  assertEquals(await consume(api), ["b", dequeue]);
-  assertEquals(await consume(other), ["c", position, dequeue]);
-  assertEquals(await consume(api), ["d", dequeue, position, dequeue], "its turn was over");
+  assertEquals(await consume(api), ["0.0", position, dequeue]);
+  assertEquals(await consume(api), ["0.1", dequeue]);
+  assertEquals(await consume(other), ["0.2", position, dequeue]);
+  assertEquals(await consume(api), ["0.3", dequeue, position, dequeue], "its turn was over");
   assertEquals(await consume(api), [null, dequeue], "the partition is known to be empty");
   assertEquals(await consume(api), [null, position], "which costs no step again");
 });

@@ -47,6 +47,12 @@ import { type Cluster, clusterOf, nothingHeard } from "../metadata/fixture.ts";
 /** There are no homes of groups. */
 const positions = new Positions(null, () => 1);
 
+const handlers = {
+  [dequeueMethod.name]: dequeue,
+  [consumerPositionMethod.name]: consumerPosition,
+  [deleteConsumerMethod.name]: deleteConsumer,
+};
+
 /** A partition that is its own leader and majority. */
 class FakePartition {
   readonly machine = new PartitionMachine();
@@ -67,7 +73,14 @@ class FakePartition {
     this.propose(encodeCommand({ kind: "trim", index }));
   }
 
-  served(label: string): ServedPartition {
+  async answer(method: string, request: never): Promise<unknown> {
+    if (method === produceMethod.name) {
+      return produceAnswer.decode(this.propose((request as { batch: Uint8Array }).batch).answer);
+    }
+    return await handlers[method](this.served(), request, positions);
+  }
+
+  private served(): ServedPartition {
     const replica = {
       propose: (data: Uint8Array) => {
         const applied = this.propose(data);
@@ -82,7 +95,7 @@ class FakePartition {
     };
     const { machine } = this;
     const partition = {
-      label,
+      label: "a partition",
       replica,
       machine,
       requireLeader: () => {},
@@ -174,39 +187,17 @@ export class FakeQueue implements Queue {
       this.held = null;
       await held;
     }
-    let answer = await this.ask(topic, partition, method.name, request);
+    const ask = () => this.partition(topic, partition).answer(method.name, request as never);
+    let answer = await ask();
     if (this.repeated > 0) {
       this.repeated -= 1;
-      answer = await this.ask(topic, partition, method.name, request);
+      answer = await ask();
     }
     if (this.lostAnswers > 0) {
       this.lostAnswers -= 1;
       throw new TrilogError("outcome_unknown", "Cannot determine the outcome of request: test");
     }
     return answer as Answer;
-  }
-
-  private async ask(
-    topic: string,
-    partition: number,
-    method: string,
-    request: unknown,
-  ): Promise<unknown> {
-    const fake = this.partition(topic, partition);
-    const served = fake.served(`${topic}/${partition}`);
-    // deno-lint-ignore no-explicit-any
-    const full = request as any;
-    switch (method) {
-      case produceMethod.name:
-        return produceAnswer.decode(fake.propose(full.batch).answer);
-      case dequeueMethod.name:
-        return await dequeue(served, full, positions);
-      case consumerPositionMethod.name:
-        return await consumerPosition(served, full, positions);
-      case deleteConsumerMethod.name:
-        return await deleteConsumer(served, full, positions);
-    }
-    throw new Error(`${method} is not asked of partitions`);
   }
 
   private refuse(): void {

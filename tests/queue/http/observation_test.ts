@@ -3,7 +3,6 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { single } from "../../../lib/base/metrics.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { metadataMethod } from "../../../lib/queue/protocol/mod.ts";
-import type { Observation } from "../../../lib/queue/http/observation.ts";
 import { Api } from "./api_fixture.ts";
 
 /** Samples of Prometheus text by name and labels; throws on a line that is none. */
@@ -40,24 +39,18 @@ function showServers(api: Api, names: readonly string[], port = 2): void {
 }
 
 Deno.test("metrics of all servers come as one text, and a server without an answer is down", async () => {
-  const observation: Observation = {
-    name: "m1",
-    ready: () => Promise.resolve(),
-    metrics: (address) =>
-      address === "b2:2"
-        ? Promise.reject(new TrilogError("unavailable", "Cannot reach b2: test"))
-        : Promise.resolve([single("counter", "trilog_things_total", "Things.", address.length)]),
-  };
-  const api = new Api({ observation });
+  const metrics = (address: string) =>
+    address === "b2:2"
+      ? Promise.reject(new TrilogError("unavailable", "Cannot reach b2: test"))
+      : Promise.resolve([single("counter", "trilog_things_total", "Things.", address.length)]);
+  const api = new Api({ observation: { metrics } });
   // One broker has the name of the manager.
   showServers(api, ["b1", "b2", "m1"]);
   await api.ask("GET /health");
   await api.ask("GET /nothing");
   const { status, headers, body } = await api.raw("GET /metrics");
-  assertEquals([status, headers["content-type"]], [
-    200,
-    "text/plain; version=0.0.4; charset=utf-8",
-  ]);
+  assertEquals(status, 200);
+  assertEquals(headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
   const samples = samplesOf(body);
   assertEquals(samples.get('trilog_up{server="m1",role="manager"}'), 1);
   assertEquals(samples.get('trilog_up{server="b1",role="broker"}'), 1);
@@ -85,8 +78,7 @@ Deno.test("metrics of all servers come as one text, and a server without an answ
 
 Deno.test("other work goes on while the metrics of thousands of partitions are written", async () => {
   const families = Array.from({ length: 50 }, (_, at) => single("gauge", `trilog_${at}`, "", at));
-  const metrics = () => Promise.resolve(families);
-  const api = new Api({ observation: { name: "m1", ready: () => Promise.resolve(), metrics } });
+  const api = new Api({ observation: { metrics: () => Promise.resolve(families) } });
   showServers(api, ["b1", "b2"]);
   let turns = 0;
   const count = () => {

@@ -1,10 +1,15 @@
-import { assertEquals, assertNotEquals } from "@std/assert";
+import { assertEquals, assertNotEquals, assertRejects } from "@std/assert";
+import { utf8 } from "../../../lib/base/bytes.ts";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import {
   ONE_BATCH_PRODUCERS_FROM,
   readBatchHeader,
 } from "../../../lib/queue/batch/batch_header.ts";
+import type { Exchange, Queue } from "../../../lib/queue/http/exchange.ts";
+import { Parameters } from "../../../lib/queue/http/parameters.ts";
+import { Registrations } from "../../../lib/queue/http/registrations.ts";
 import type { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { MOST_REQUESTS, RequestTable } from "../../../lib/queue/partition/requests.ts";
 import { sentBy } from "../partition/support.ts";
@@ -47,12 +52,8 @@ Deno.test("where a partition can remember no more requests, new ones get 503 and
   const producer_id = await api.producer("t");
   const { machine } = api.queue.partition("t", 0);
   fillRequests(machine);
-  const answer = await api.ask("POST /producer/produce", {
-    topic: "t",
-    producer_id,
-    message: "m",
-    request_id: "r",
-  });
+  const parameters = { topic: "t", producer_id, message: "m", request_id: "r" };
+  const answer = await api.ask("POST /producer/produce", parameters);
   assertEquals([answer.http, answer.code, answer.headers["retry-after"]], [503, "overloaded", "1"]);
   assertEquals(machine.endOffset, 0);
 });
@@ -174,4 +175,16 @@ Deno.test("a topic's producers go with it, and do not return with a namesake", a
   await api.topic("t");
   const parameters = { topic: "t", producer_id: id, message: "m" };
   await api.refuses(404, "no_such_producer", "POST /producer/produce", parameters);
+});
+
+Deno.test("attack: a name of a mebibyte is not remembered", async () => {
+  const asked: string[] = [];
+  const managers = { request: ({ name }: { name: string }) => Promise.reject(asked.push(name)) };
+  const registrations = new Registrations({ managers } as unknown as Queue);
+  const body = utf8(JSON.stringify({ topic: "x".repeat(2 ** 20), producer_id: 1 }));
+  const exchange = { parameters: Parameters.of({ query: "", body }) } as Exchange;
+  const use = () => registrations.use(exchange, "producer", () => Promise.resolve());
+  const { code, message } = await assertRejects(use, TrilogError);
+  assertEquals([code, asked], ["no_such_topic", []]);
+  assertEquals(message, "Cannot use producer 1: there is no topic of that name");
 });

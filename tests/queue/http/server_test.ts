@@ -1,12 +1,14 @@
 /** The server at real sockets, with an API of its own behind it. */
 
+import { once } from "node:events";
 import type { Server } from "node:http";
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { displayText, utf8 } from "../../../lib/base/bytes.ts";
 import { type Clock, sleep } from "../../../lib/base/clock.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { type HttpRequest, success } from "../../../lib/queue/http/message.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
+import { eventually } from "../../real_time.ts";
 import { listening } from "./listening.ts";
 import { RawSocket } from "../../consensus/net/helpers.ts";
 
@@ -42,6 +44,16 @@ function head(line: string, ...headers: string[]): string {
 function bodyOf(answer: string): any {
   return JSON.parse(answer.slice(answer.indexOf("\r\n\r\n") + 4));
 }
+
+/** The JSON of the answer to a request without a body. */
+async function ask(port: number, line: string, ...headers: string[]) {
+  return bodyOf(await exchange(port, head(line, ...headers)));
+}
+
+/** A request that leaves its connection open. */
+const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`;
+const pathsIn = (answers: string) =>
+  [...answers.matchAll(/"path":"([^"]*)"/g)].map(([, path]) => path);
 
 /** Echoes once `finish` is called; `started` resolves with the first request. */
 function slowEchoes() {
@@ -81,17 +93,14 @@ Deno.test("the body of a GET is read, with a length and in chunks", async () => 
 
 Deno.test("a whole address counts before Host, and two of these are refused", async () => {
   await using http = await listening(echoes);
-  const hostOf = async (line: string, ...headers: string[]) =>
-    bodyOf(await exchange(http.port, head(line, ...headers)));
-  const absolute = await hostOf("GET http://queue1:9201/topics?stale HTTP/1.1");
-  assertEquals([absolute.host, absolute.path, absolute.query], [
-    "queue1:9201",
-    "/topics",
-    "stale",
-  ]);
-  assertEquals((await hostOf("GET https://queue1 HTTP/1.1")).path, "/");
-  assertEquals((await hostOf("GET /topics HTTP/1.1")).host, "x");
-  assertEquals((await hostOf("GET / HTTP/1.1", "Host: y")).code, "malformed");
+  const { host, path, query } = await ask(
+    http.port,
+    "GET http://queue1:9201/topics?stale HTTP/1.1",
+  );
+  assertEquals([host, path, query], ["queue1:9201", "/topics", "stale"]);
+  assertEquals((await ask(http.port, "GET https://queue1 HTTP/1.1")).path, "/");
+  assertEquals((await ask(http.port, "GET /topics HTTP/1.1")).host, "x");
+  assertEquals((await ask(http.port, "GET / HTTP/1.1", "Host: y")).code, "malformed");
 });
 
 Deno.test("headers that are too long are answered with 431", async () => {
@@ -103,30 +112,16 @@ Deno.test("headers that are too long are answered with 431", async () => {
 
 Deno.test("an answer to HEAD has no body, and the next one follows it", async () => {
   await using http = await listening(echoes);
-  const answers = await exchange(
-    http.port,
-    "HEAD /1 HTTP/1.1\r\nHost: x\r\n\r\n",
-    head("GET /2 HTTP/1.1"),
-  );
-  assertEquals(answers.match(/"path":"[^"]*"/g), ['"path":"/2"']);
+  const first = get("/1").replace("GET", "HEAD");
+  const answers = await exchange(http.port, first, head("GET /2 HTTP/1.1"));
+  assertEquals(pathsIn(answers), ["/2"]);
   assertEquals(answers.match(/^HTTP.1.1 200/gm)?.length, 2);
 });
 
 Deno.test("several requests ride one connection, each with its own answer", async () => {
   await using http = await listening(echoes);
-  const request = (path: string, ...more: string[]) =>
-    [`GET ${path} HTTP/1.1`, "Host: x", ...more, "", ""].join("\r\n");
-  const text = await exchange(
-    http.port,
-    request("/1"),
-    request("/2"),
-    request("/3", "Connection: close"),
-  );
-  assertEquals([...text.matchAll(/"path":"(\/\d)"/g)].map(([, path]) => path), [
-    "/1",
-    "/2",
-    "/3",
-  ]);
+  const answers = await exchange(http.port, get("/1"), get("/2"), head("GET /3 HTTP/1.1"));
+  assertEquals(pathsIn(answers), ["/1", "/2", "/3"]);
 });
 
 Deno.test("a body beyond the limit is refused, announced or not, and the server goes on", async () => {
@@ -141,7 +136,7 @@ Deno.test("a body beyond the limit is refused, announced or not, and the server 
   const chunked = head("POST / HTTP/1.1", "Transfer-Encoding: chunked");
   const streamed = await exchange(http.port, chunked, ...parts, "0\r\n\r\n");
   assert(streamed === "" || streamed.startsWith("HTTP/1.1 413"), streamed.slice(0, 99));
-  assertEquals(bodyOf(await exchange(http.port, head("GET /ok HTTP/1.1"))).path, "/ok");
+  assertEquals((await ask(http.port, "GET /ok HTTP/1.1")).path, "/ok");
 });
 
 Deno.test("bytes that are no HTTP, and headers without end, are refused", async () => {
@@ -159,7 +154,7 @@ Deno.test("bytes that are no HTTP, and headers without end, are refused", async 
     const answer = await exchange(http.port, bytes);
     assert(/^HTTP\/1\.1 4\d\d/.test(answer), `${bytes.slice(0, 40)}: ${answer}`);
   }
-  assertEquals(bodyOf(await exchange(http.port, head("GET /ok HTTP/1.1"))).path, "/ok");
+  assertEquals((await ask(http.port, "GET /ok HTTP/1.1")).path, "/ok");
 });
 
 Deno.test("a connection that dribbles, stops in the middle or stays silent is closed", async () => {
@@ -180,7 +175,7 @@ Deno.test("a handler learns that its client has gone", async () => {
   const { promise: aborted, resolve: sawAbort } = Promise.withResolvers<void>();
   const handle = async (request: HttpRequest) => {
     resolve(request.signal);
-    await new Promise<void>((done) => request.signal.addEventListener("abort", () => done()));
+    await once(request.signal, "abort");
     sawAbort();
     return echo(request);
   };
@@ -196,11 +191,7 @@ Deno.test("attack: clients that go while their requests wait in line", async () 
   const seen: string[] = [];
   const handle = async (request: HttpRequest) => {
     seen.push(request.path);
-    if (request.path === "/slow") {
-      await new Promise<void>((resolve) =>
-        request.signal.addEventListener("abort", () => resolve())
-      );
-    }
+    if (request.path === "/slow") await once(request.signal, "abort");
     return success({ size: request.body.length });
   };
   await using http = await listening(handle);
@@ -217,11 +208,8 @@ Deno.test("attack: clients that go while their requests wait in line", async () 
     }
     connection.close();
   }
-  const answer = await exchange(
-    http.port,
-    head("POST /later HTTP/1.1", `Content-Length: 5`),
-    "12345",
-  );
+  const later = head("POST /later HTTP/1.1", "Content-Length: 5");
+  const answer = await exchange(http.port, later, "12345");
   assertEquals(bodyOf(answer).size, 5);
   assertEquals(seen.filter((path) => path === "/next"), [], "no client waits for these");
 });
@@ -240,13 +228,13 @@ Deno.test("bodies that are held at the same time are bounded all together", asyn
   const request = () =>
     exchange(http.port, head("POST / HTTP/1.1", `Content-Length: ${size}`), body);
   const held = Array.from({ length: most }, request);
-  while (waiting.length < most) await new Promise((resolve) => setTimeout(resolve, 5));
+  await eventually("the bodies are there", () => waiting.length >= most);
   const refused = await request();
   assert(refused === "" || refused.startsWith("HTTP/1.1 503"), refused);
   for (const release of waiting.splice(0)) release();
   for (const answer of await Promise.all(held)) assertEquals(bodyOf(answer).size, size);
   const later = request();
-  while (waiting.length < 1) await new Promise((resolve) => setTimeout(resolve, 5));
+  await eventually("the bodies are there", () => waiting.length >= 1);
   waiting[0]();
   assertEquals(bodyOf(await later).size, size);
 });
@@ -256,34 +244,29 @@ Deno.test("attack: a body in pieces of one byte, each of which takes hundreds of
   const chunked = head("POST / HTTP/1.1", "Transfer-Encoding: chunked");
   const answer = await exchange(http.port, chunked, "1\r\na\r\n".repeat(40_000), "0\r\n\r\n");
   assert(answer === "" || answer.startsWith("HTTP/1.1 400"), answer.slice(0, 99));
-  assertEquals(bodyOf(await exchange(http.port, head("GET /ok HTTP/1.1"))).path, "/ok");
+  assertEquals((await ask(http.port, "GET /ok HTTP/1.1")).path, "/ok");
 });
 
 Deno.test("closing answers what is under way and takes no more", async () => {
   const { handle, started, finish } = slowEchoes();
   await using http = await listening(handle);
-  const answer = exchange(http.port, "GET /slow HTTP/1.1\r\nHost: x\r\n\r\n");
+  const answer = exchange(http.port, get("/slow"));
   await started;
   const closed = http.server.close();
   finish();
   assertEquals(bodyOf(await answer).path, "/slow");
   await closed;
-  const refused = await Deno.connect({ port: http.port }).then((connection) => {
-    connection.close();
-    return false;
-  }, () => true);
-  assert(refused);
+  await assertRejects(() => Deno.connect({ port: http.port }));
 });
 
 Deno.test("a server that closes carries out no request that it does not answer", async () => {
   const { handle, seen, started, finish } = slowEchoes();
   await using http = await listening(handle);
-  const requests = ["/1", "/2", "/3"].map((path) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`);
-  const answer = exchange(http.port, requests.join(""));
+  const answer = exchange(http.port, ["/1", "/2", "/3"].map(get).join(""));
   await started;
   const closed = http.server.close();
   finish();
-  const answered = [...(await answer).matchAll(/"path":"(\/\d)"/g)].map(([, path]) => path);
+  const answered = pathsIn(await answer);
   await closed;
   assertEquals([answered, seen], [["/1"], ["/1"]]);
 });
@@ -301,7 +284,7 @@ Deno.test("an answer in parts whose source fails breaks off, and the server goes
   await using http = await listening(handle);
   const broken = await exchange(http.port, head("GET /parts HTTP/1.1"));
   assert(!broken.endsWith("0\r\n\r\n"), "the client sees that the answer is not whole");
-  assertEquals(bodyOf(await exchange(http.port, head("GET /next HTTP/1.1"))).path, "/next");
+  assertEquals((await ask(http.port, "GET /next HTTP/1.1")).path, "/next");
 });
 
 Deno.test("an address that is taken is a clear error", async () => {
@@ -320,11 +303,6 @@ Deno.test("a server whose port cannot be bound again for a while goes on when it
   const other = Deno.listen({ hostname: "127.0.0.1", port });
   await sleep(systemClock, 300);
   other.close();
-  const connect = () => exchange(port, head("GET /again HTTP/1.1")).catch(() => "");
-  let answer = "";
-  while (answer === "") {
-    await sleep(systemClock, 20);
-    answer = await connect();
-  }
-  assertEquals(bodyOf(answer).path, "/again");
+  const { path } = await eventually("it answers", () => ask(port, "GET /again HTTP/1.1"));
+  assertEquals(path, "/again");
 });

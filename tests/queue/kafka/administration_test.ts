@@ -3,9 +3,6 @@
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { notYet } from "../../../lib/base/levels.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import { Prng } from "../../../lib/base/prng.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import { administrationHandlers } from "../../../lib/queue/kafka/administration.ts";
 import { ClusterView } from "../../../lib/queue/kafka/cluster_view.ts";
 import { configHandlers } from "../../../lib/queue/kafka/config_handlers.ts";
@@ -36,6 +33,7 @@ import {
   topicOptionsMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { type Cluster, clusterOf } from "../metadata/fixture.ts";
+import { HOST } from "./peer.ts";
 
 const commands: Readonly<Record<string, AnyCommand>> = {
   [createTopicMethod.name]: createTopic,
@@ -50,50 +48,18 @@ const commands: Readonly<Record<string, AnyCommand>> = {
 class Administrator {
   readonly cluster: Cluster = clusterOf(3);
   private readonly handlers: Handlers;
-  private readonly managers;
-  private requests = 0;
+  private readonly managers = {
+    request: <Request, Answer>({ name }: Method<Request, Answer>, request: Request) =>
+      new Promise<Answer>((resolve) => resolve(this.answer(name, request as never) as Answer)),
+  };
   /** Whether the managers are of an earlier release. */
   isOld = false;
 
   constructor() {
-    const host = {
-      name: "b1",
-      makesTopics: true,
-      logDirectory: "data",
-      freeBytes: () => 1_000,
-      managersLog: () => Promise.resolve(null),
-      clock: systemClock,
-      random: new Prng(1),
-      logger: silentLogger,
-      newRequestId: () => String(++this.requests),
-      clusterId: () => null,
-      topicOf: () => undefined,
-      served: () => undefined,
-      hasConnection: () => true,
-      allows: () => true,
-      note: () => Promise.resolve(),
-      queue: {
-        topic: () => Promise.reject(new Error("no topic is asked for")),
-        partitionRequest: () => Promise.reject(new Error("no partition is asked for")),
-      },
-      groups: {
-        request: () => Promise.reject(new Error("no group is asked for")),
-        of: () => {
-          throw new Error("no group is asked for");
-        },
-      },
-      managers: {
-        request: <Request, Answer>({ name }: Method<Request, Answer>, request: Request) =>
-          new Promise<Answer>((resolve) => resolve(this.answer(name, request as never) as Answer)),
-      },
-    };
-    this.managers = host.managers;
+    const host = { ...HOST, managers: this.managers };
     const view = new ClusterView(host);
-    const configs = new TopicConfigs(host);
-    this.handlers = {
-      ...administrationHandlers(host, view),
-      ...configHandlers(host, view, configs),
-    };
+    const configs = configHandlers(host, view, new TopicConfigs(host));
+    this.handlers = { ...administrationHandlers(host, view), ...configs };
   }
 
   async ask<Name extends Exclude<ApiName, "ApiVersions">>(
@@ -121,6 +87,10 @@ class Administrator {
     return response.topics[0].errorCode;
   }
 
+  topic(name: string) {
+    return this.cluster.machine.state.topics.get(name);
+  }
+
   private answer(method: string, request: never): unknown {
     const { state } = this.cluster.machine;
     const command = commands[method];
@@ -139,38 +109,39 @@ class Administrator {
   }
 }
 
+/** The part of a new topic that sets these. */
+function sets(values: Readonly<Record<string, string>>) {
+  return { configs: Object.entries(values).map(([name, value]) => ({ name, value })) };
+}
+
 Deno.test("topics are created as described, or refused with the reason's code", async () => {
   const admin = new Administrator();
-  const topicOf = (name: string) => admin.cluster.machine.state.topics.get(name);
-  const configs = [{ name: "retention.ms", value: "1000" }, {
-    name: "cleanup.policy",
-    value: "delete",
-  }];
-  assertEquals(await admin.create("a", { configs }), kafkaError.none);
-  assertEquals(topicOf("a")?.settings, { retentionBytes: 0, retentionMs: 1_000 });
-  assertEquals(topicOf("a")?.partitions.length, 2);
+  const limited = sets({ "retention.ms": "1000", "cleanup.policy": "delete" });
+  assertEquals(await admin.create("a", limited), kafkaError.none);
+  assertEquals(admin.topic("a")?.settings, { retentionBytes: 0, retentionMs: 1_000 });
+  assertEquals(admin.topic("a")?.partitions.length, 2);
   assertEquals(await admin.create("a"), kafkaError.topicAlreadyExists);
   assertEquals(await admin.create("b", { numPartitions: -1, replicationFactor: -1 }), 0);
-  assertEquals(topicOf("b")?.partitions.length, 4);
+  assertEquals(admin.topic("b")?.partitions.length, 4);
   const refusals: [object, number][] = [
     [{ numPartitions: 0 }, kafkaError.invalidPartitions],
     [{ replicationFactor: 4 }, kafkaError.invalidReplicationFactor],
     [{ replicationFactor: 0 }, kafkaError.invalidReplicationFactor],
     [{ assignments: [{}] }, kafkaError.invalidReplicaAssignment],
-    [{ configs: [{ name: "cleanup.policy", value: "shred" }] }, kafkaError.invalidConfig],
-    [{ configs: [{ name: "min.insync.replicas", value: "3" }] }, kafkaError.invalidConfig],
-    [{ configs: [{ name: "remote.storage.enable", value: "true" }] }, kafkaError.invalidConfig],
-    [{ configs: [{ name: "constructor", value: "x" }] }, kafkaError.invalidConfig],
-    [{ configs: [{ name: "retention.ms", value: "soon" }] }, kafkaError.invalidConfig],
+    [sets({ "cleanup.policy": "shred" }), kafkaError.invalidConfig],
+    [sets({ "min.insync.replicas": "3" }), kafkaError.invalidConfig],
+    [sets({ "remote.storage.enable": "true" }), kafkaError.invalidConfig],
+    [sets({ "constructor": "x" }), kafkaError.invalidConfig],
+    [sets({ "retention.ms": "soon" }), kafkaError.invalidConfig],
   ];
   for (const [topic, code] of refusals) assertEquals(await admin.create("c", topic), code);
   assertEquals(await admin.create("no/name"), kafkaError.invalidTopic);
   assertEquals(await admin.create("secret"), kafkaError.topicAuthorizationFailed);
   for (const replicationFactor of [1, 2]) {
     assertEquals(await admin.create(`few${replicationFactor}`, { replicationFactor }), 0);
-    assertEquals(topicOf(`few${replicationFactor}`)?.partitions[0].replicas.length, 3);
+    assertEquals(admin.topic(`few${replicationFactor}`)?.partitions[0].replicas.length, 3);
   }
-  const impossible = { configs: [{ name: "retention.ms", value: "soon" }] };
+  const impossible = sets({ "retention.ms": "soon" });
   assertEquals(await admin.create("a", impossible), kafkaError.topicAlreadyExists);
   const usual = { numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] };
   const twice = [{ name: "d", ...usual }, { name: "e", ...usual }, { name: "d", ...usual }];
@@ -188,9 +159,8 @@ Deno.test("the settings that programs give are kept and shown", async () => {
     "min.insync.replicas": "1",
     "message.format.version": "2.8",
   };
-  const configs = Object.entries(given).map(([name, value]) => ({ name, value }));
-  assertEquals(await admin.create("a", { configs }), kafkaError.none);
-  const { settings } = admin.cluster.machine.state.topics.get("a")!;
+  assertEquals(await admin.create("a", sets(given)), kafkaError.none);
+  const { settings } = admin.topic("a")!;
   assertEquals(settings, { retentionBytes: 0, retentionMs: 0 }, "nothing of it is deleted");
   const describe = () => admin.describe("a", null, true);
   const valuesOf = (found: Awaited<ReturnType<typeof describe>>) =>
@@ -206,7 +176,7 @@ Deno.test("the settings that programs give are kept and shown", async () => {
   const resources = [{ resourceType: 2, resourceName: "a", configs: [policy] }];
   await admin.ask("IncrementalAlterConfigs", { resources, validateOnly: false });
   assertEquals(valuesOf(await describe())["cleanup.policy"], "compact,delete");
-  const { retentionMs } = admin.cluster.machine.state.topics.get("a")!.settings;
+  const { retentionMs } = admin.topic("a")!.settings;
   assertEquals(retentionMs, 604_800_000, "old messages go from now on");
 });
 
@@ -215,9 +185,8 @@ Deno.test("limits are shown as they were set, whatever they mean here", async ()
   const most = "9223372036854775807";
   for (const [value, limit] of [["0", 1], [most, 0], ["-1", 0], ["77", 77]] as const) {
     const name = `t${value}`;
-    const configs = [{ name: "retention.ms", value }];
-    assertEquals(await admin.create(name, { configs }), kafkaError.none);
-    assertEquals(admin.cluster.machine.state.topics.get(name)?.settings.retentionMs, limit);
+    assertEquals(await admin.create(name, sets({ "retention.ms": value })), kafkaError.none);
+    assertEquals(admin.topic(name)?.settings.retentionMs, limit);
     assertEquals((await admin.describe(name, ["retention.ms"])).map(({ value }) => value), [value]);
   }
 });
@@ -225,11 +194,10 @@ Deno.test("limits are shown as they were set, whatever they mean here", async ()
 Deno.test("managers of an earlier release keep limits, and other settings are refused", async () => {
   const admin = new Administrator();
   admin.isOld = true;
-  const segments = [{ name: "segment.bytes", value: "52428800" }];
-  assertEquals(await admin.create("a", { configs: segments }), kafkaError.invalidConfig);
-  const limit = [{ name: "retention.ms", value: "0" }];
-  assertEquals(await admin.create("a", { configs: limit }), kafkaError.none);
-  assertEquals(admin.cluster.machine.state.topics.get("a")?.settings.retentionMs, 1);
+  const segments = sets({ "segment.bytes": "52428800" });
+  assertEquals(await admin.create("a", segments), kafkaError.invalidConfig);
+  assertEquals(await admin.create("a", sets({ "retention.ms": "0" })), kafkaError.none);
+  assertEquals(admin.topic("a")?.settings.retentionMs, 1);
 });
 
 Deno.test("what is only validated is judged and not done", async () => {
@@ -249,7 +217,7 @@ Deno.test("partitions are added, never taken away", async () => {
     return (await admin.ask("CreatePartitions", request)).results[0].errorCode;
   };
   assertEquals(await grow("a", 5), kafkaError.none);
-  assertEquals(admin.cluster.machine.state.topics.get("a")?.partitions.length, 5);
+  assertEquals(admin.topic("a")?.partitions.length, 5);
   assertEquals(await grow("a", 5), kafkaError.invalidPartitions);
   assertEquals(await grow("b", 5), kafkaError.unknownTopicOrPartition);
 });

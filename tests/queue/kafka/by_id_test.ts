@@ -14,9 +14,7 @@ function test(
   run: (client: RawKafkaClient, topicId: string, world: KafkaWorld) => Promise<void>,
 ): void {
   withClient.test(name, async (client, world) => {
-    const replicas = world.brokers.ids("b1");
-    world.brokers.managers.want("p/7/0", { topic: "t", replicas, founders: replicas });
-    await world.brokers.led("b1", "p/7/0");
+    await world.found("p/7/0", "t");
     const { topics } = await client.ask("Metadata", 13, { topics: [{ name: "t" }] });
     await run(client, topics[0].topicId, world);
   });
@@ -62,11 +60,9 @@ test(
   "a topic that is made again has another id, and the old one finds nothing",
   async (client, topicId, world) => {
     const { managers } = world.brokers;
-    const replicas = world.brokers.ids("b1");
     managers.wanted.delete("p/7/0");
-    managers.bury("p/7/0", replicas[0]);
-    managers.want("p/8/0", { topic: "t", replicas, founders: replicas });
-    await world.brokers.led("b1", "p/8/0");
+    managers.bury("p/7/0", world.brokers.id("b1"));
+    await world.found("p/8/0", "t");
     const named = (name: string | null, topicId: string) => ({ topics: [{ name, topicId }] });
     const [again] = (await client.ask("Metadata", 12, named("t", topicId))).topics;
     assertNotEquals(again.topicId, topicId);

@@ -7,6 +7,28 @@ import type { ApiName, Asked, KafkaResponseRead } from "../../../lib/queue/kafka
 import type { Socket, Sockets } from "../../../lib/consensus/net/socket.ts";
 import { connectTcp } from "../../../lib/consensus/net/tcp.ts";
 
+/** One batch for partition 0 of a topic. */
+export function produceRequest(batch: Uint8Array, acks = -1, name = "g"): Asked<"Produce"> {
+  const partitionData = [{ index: 0, records: [batch] }];
+  return { acks, timeoutMs: 1_000, topicData: [{ name, partitionData }] };
+}
+
+export interface FetchOptions extends Partial<Omit<Asked<"Fetch">, "topics">> {
+  readonly topic?: string;
+  readonly partitions?: readonly number[];
+  /** Default: `maxBytes`. */
+  readonly partitionMaxBytes?: number;
+}
+
+/** By default a fetch from partition 0 of `g` that does not wait. */
+export function fetchRequest(fetchOffset: number, options: FetchOptions = {}): Asked<"Fetch"> {
+  const { topic = "g", partitions: numbers = [0], maxBytes = 1_000_000 } = options;
+  const { partitionMaxBytes = maxBytes } = options;
+  const partitions = numbers.map((partition) => ({ partition, fetchOffset, partitionMaxBytes }));
+  const usual = { maxWaitMs: 0, minBytes: 1, maxBytes, isolationLevel: 0 };
+  return { ...usual, ...options, topics: [{ topic, partitions }] };
+}
+
 export class RawKafkaClient {
   private readonly reader: FrameReader;
   private correlationId = 0;
@@ -41,6 +63,19 @@ export class RawKafkaClient {
   ): Promise<KafkaResponseRead<Name>> {
     const read = await this.send(name, version, request);
     return await read();
+  }
+
+  /** The error code and the base offset. */
+  async produce(batch: Uint8Array, acks = -1, version = 7): Promise<[number, number]> {
+    const { responses } = await this.ask("Produce", version, produceRequest(batch, acks));
+    const [{ errorCode, baseOffset }] = responses[0].partitionResponses;
+    return [errorCode, baseOffset];
+  }
+
+  /** The answers for the partitions. */
+  async fetch(fetchOffset: number, options?: FetchOptions) {
+    const { responses } = await this.ask("Fetch", 11, fetchRequest(fetchOffset, options));
+    return responses[0].partitions;
   }
 
   /** By PLAIN; gives the error code. */

@@ -5,9 +5,11 @@ import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
 import { UnreadAnswers } from "../../../lib/queue/kafka/fetching.ts";
 import { writeRequest } from "../../../lib/queue/kafka/frames.ts";
 import { ProduceOrder } from "../../../lib/queue/kafka/parts.ts";
+import { sleep } from "../../e2e/waiting.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { heldMemory } from "../../memory.ts";
 import { eventually } from "../../real_time.ts";
+import { produceRequest } from "./client.ts";
 import { PEER } from "./peer.ts";
 
 const NEVER = new Promise<never>(() => {});
@@ -54,10 +56,9 @@ function connect(
     },
     write: () => NEVER,
   };
-  const firstBytes = new Uint8Array(0);
   const connection = new KafkaConnection({
     socket,
-    firstBytes,
+    firstBytes: new Uint8Array(0),
     clock,
     dispatcher,
     peer: { ...PEER, order },
@@ -76,7 +77,7 @@ Deno.test("a client that asks for nothing for ten minutes is disconnected", asyn
 
 Deno.test("no more requests are read while 64 of a connection wait for their answers", async () => {
   const { begun } = connect(100);
-  await new Promise((resolve) => setTimeout(resolve, 20));
+  await sleep(20);
   assertEquals(begun(), 64);
 });
 
@@ -90,12 +91,11 @@ Deno.test("no more is read while the batches of a request wait for their turn", 
   };
   const order = new ProduceOrder(clock, PEER.signal);
   const { begun, heldBytes } = connect(10, { order });
-  const settled = () => new Promise((resolve) => setTimeout(resolve, 5));
-  await settled();
+  await sleep(5);
   const length = PRODUCE.length - 4;
   assertEquals([begun(), turns.length, heldBytes()], [0, 1, length], "it counts as held");
   turns[0]();
-  await settled();
+  await sleep(5);
   assertEquals([begun(), turns.length, heldBytes()], [1, 2, length], "then comes the next one");
 });
 
@@ -113,7 +113,7 @@ Deno.test("batches do not wait because of those that came in earlier turns", asy
   const work = () => nowMs += 6;
   for (let at = 0; at < 10; at += 1) {
     await order.run([work]);
-    await new Promise((resolve) => setTimeout(resolve, 1));
+    await sleep(1);
   }
   assertEquals(pauses, 0);
   for (let at = 0; at < 10; at += 1) await order.run([work]);
@@ -122,15 +122,13 @@ Deno.test("batches do not wait because of those that came in earlier turns", asy
 
 Deno.test("batches that are stored for a client do not count as what it holds", async () => {
   const { begun, heldBytes } = connect(10, { answers: 1 });
-  await new Promise((resolve) => setTimeout(resolve, 5));
+  await sleep(5);
   // Its one answer lies in a writer's first buffer.
   assertEquals([begun(), heldBytes()], [10, 512], "many clients are answered in the same turn");
 });
 
 Deno.test("attack: Kafka clients that do not read one answer have the broker keep all their batches", async () => {
-  const partitionData = [{ index: 0, records: [new Uint8Array(2 ** 20)] }];
-  const topicData = [{ name: "g", partitionData }];
-  const request = writeRequest("Produce", HEADER, { acks: 1, timeoutMs: 1, topicData });
+  const request = writeRequest("Produce", HEADER, produceRequest(new Uint8Array(2 ** 20), 1));
   const clients = Array.from({ length: 50 }, () => connect(6, { request, answers: 6 }));
   await eventually("all are read", () => clients.every(({ begun }) => begun() === 6));
   await eventually("they hold little", () => heldMemory().buffersBytes < 200 * 2 ** 20);

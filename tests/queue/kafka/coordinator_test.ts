@@ -1,12 +1,12 @@
 /** Transactions of Kafka clients, through brokers and homes as they are served. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { openHomesMethod } from "../../../lib/queue/protocol/mod.ts";
 import { eventually } from "../../real_time.ts";
 import { WholeCluster } from "../access/whole_cluster.ts";
-import { RawKafkaClient } from "./client.ts";
-import { subscription } from "./groups/fixture.ts";
+import type { RawKafkaClient } from "./client.ts";
+import { commitOf, joinOf, NO_MEMBER, subscription } from "./groups/fixture.ts";
 
 const { none, unstableOffsetCommit, producerFenced, invalidTransactionState } = kafkaError;
 const id = "copier";
@@ -21,11 +21,10 @@ class Producer {
 
   static async begin(client: RawKafkaClient): Promise<Producer> {
     const request = { transactionalId: id, transactionTimeoutMs: 60_000 };
-    const { errorCode, producerId, producerEpoch } = await eventually("a producer id", async () => {
+    const { producerId, producerEpoch } = await eventually("a producer id", async () => {
       const answer = await client.ask("InitProducerId", 5, request);
       return answer.errorCode === none ? answer : null;
     });
-    assertEquals(errorCode, none);
     return new Producer(client, { producerId, producerEpoch });
   }
 
@@ -42,19 +41,9 @@ class Producer {
   async commitOffset(committedOffset: number, version = 4): Promise<number[]> {
     const request = { transactionalId: id, ...this.producer, groupId };
     const { errorCode } = await this.client.ask("AddOffsetsToTxn", 4, request);
-    const { topics: [{ partitions }] } = await this.client.ask("TxnOffsetCommit", version, {
-      ...request,
-      topics: [{
-        name,
-        partitions: [{
-          partitionIndex: 0,
-          committedOffset,
-          committedMetadata: "",
-          committedLeaderEpoch: 3,
-        }],
-      }],
-    });
-    return [errorCode, partitions[0].errorCode];
+    const commit = { ...request, ...commitOf(0, committedOffset, "", name, 3) };
+    const { topics } = await this.client.ask("TxnOffsetCommit", version, commit);
+    return [errorCode, topics[0].partitions[0].errorCode];
   }
 
   async end(committed: boolean): Promise<number> {
@@ -76,31 +65,21 @@ async function epochOf(client: RawKafkaClient): Promise<number> {
   return answer.topics[0].partitions[0].committedLeaderEpoch;
 }
 
-async function commitAlone(client: RawKafkaClient, committedLeaderEpoch: number): Promise<number> {
-  const partition = { partitionIndex: 0, committedOffset: 5, committedMetadata: "" };
-  const { topics } = await client.ask("OffsetCommit", 8, {
-    groupId,
-    memberId: "",
-    generationId: -1,
-    topics: [{ name, partitions: [{ ...partition, committedLeaderEpoch }] }],
-  });
+async function commitAlone(client: RawKafkaClient, leaderEpoch: number): Promise<number> {
+  const request = { groupId, ...NO_MEMBER, ...commitOf(0, 5, "", name, leaderEpoch) };
+  const { topics } = await client.ask("OffsetCommit", 8, request);
   return topics[0].partitions[0].errorCode;
 }
 
 async function stateOf(client: RawKafkaClient): Promise<string> {
-  const { transactionStates } = await client.ask("DescribeTransactions", 0, {
-    transactionalIds: [id],
-  });
-  return transactionStates[0].transactionState;
+  const answer = await client.ask("DescribeTransactions", 0, { transactionalIds: [id] });
+  return answer.transactionStates[0].transactionState;
 }
 
 Deno.test("a Kafka client's transaction with partitions and offsets of a group", async () => {
   await using cluster = await WholeCluster.start();
-  const broker = cluster.leader();
-  assert(broker !== undefined);
   await cluster.ask("root", openHomesMethod, { topics: [name] });
-  using client = await RawKafkaClient.connect(broker.address);
-  await client.logIn("root");
+  using client = await cluster.kafkaClient("root");
   const first = await Producer.begin(client);
   assertEquals(await stateOf(client), "Empty");
   assertEquals(await first.end(true), invalidTransactionState);
@@ -126,29 +105,20 @@ Deno.test("a Kafka client's transaction with partitions and offsets of a group",
   assertEquals(await first.end(true), producerFenced);
   assertEquals(await eventually("the offset is stable", stable), 5, "it was aborted");
   assertEquals(await second.addPartition(), none);
-  const { errorCode } = await client.ask("JoinGroup", 3, {
-    groupId,
-    sessionTimeoutMs: 60_000,
-    memberId: "",
-    protocolType: "consumer",
-    protocols: [{ name: "range", metadata: subscription(name) }],
-  });
-  assertEquals(errorCode, none);
+  const join = { ...joinOf(groupId, subscription(name)), sessionTimeoutMs: 60_000 };
+  assertEquals((await client.ask("JoinGroup", 3, join)).errorCode, none);
   // Earlier clients do not say which member they are.
   assertEquals(await second.commitOffset(7, 2), [none, none]);
   assertEquals(await second.end(true), none);
 
   const listed = (transactionalIdPattern: string | null) =>
     Promise.all(cluster.brokers.map(async ({ address }) => {
-      using client = await RawKafkaClient.connect(address);
-      await client.logIn("root");
+      using client = await cluster.kafkaClient("root", address);
       const request = { stateFilters: [], producerIdFilters: [], transactionalIdPattern };
       const { transactionStates } = await client.ask("ListTransactions", 2, request);
       return transactionStates.map(({ transactionalId }) => transactionalId);
     }));
   assertEquals((await listed(null)).flat(), [id], "one broker lists it");
-  assertEquals([(await listed(`${id[0]}.*`)).flat(), (await listed("no.*")).flat()], [
-    [id],
-    [],
-  ]);
+  assertEquals((await listed(`${id[0]}.*`)).flat(), [id]);
+  assertEquals((await listed("no.*")).flat(), []);
 });

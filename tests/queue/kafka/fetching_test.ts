@@ -1,6 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
 import { viewOf } from "../../../lib/base/bytes.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import {
   BATCH_HEADER_BYTES,
   CHECKED_FROM,
@@ -8,25 +7,20 @@ import {
   readBatchHeader,
 } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
-import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { crc32c } from "../../../lib/queue/batch/crc32c.ts";
 import { fetchHandler, UnreadAnswers } from "../../../lib/queue/kafka/fetching.ts";
-import type { KafkaHost } from "../../../lib/queue/kafka/host.ts";
-import type { KafkaRequest } from "../../../lib/queue/kafka/messages/mod.ts";
+import { batchWith } from "../batch/support.ts";
 import { PartitionWorld } from "../broker/partition_world.ts";
+import { fetchRequest } from "./client.ts";
+import { HOST, PEER } from "./peer.ts";
 import { withClient } from "./world.ts";
 
 /** Fetches the batches from an offset on, at most so many bytes. */
 function fetcherOf(world: PartitionWorld, most: number) {
-  const host = { clock: systemClock, served: () => world.partition };
-  const handler = fetchHandler(host as unknown as KafkaHost, new UnreadAnswers());
-  const { signal } = new AbortController();
-  const context = { peer: { signal, allows: () => true } };
+  const handler = fetchHandler({ ...HOST, served: () => world.partition }, new UnreadAnswers());
   return async (fetchOffset: number): Promise<readonly Uint8Array[]> => {
-    const partitions = [{ partition: 0, fetchOffset, partitionMaxBytes: most }];
-    const sizes = { maxWaitMs: 0, minBytes: 1, maxBytes: most, sessionId: 0 };
-    const request = { ...sizes, topics: [{ topic: "t", partitions }] };
-    const answer = await handler(request as unknown as KafkaRequest<"Fetch">, context as never);
+    const request = { ...fetchRequest(fetchOffset, { maxBytes: most }), sessionId: 0 };
+    const answer = await handler(request as never, { version: 11, clientId: null, peer: PEER });
     return answer!.responses[0].partitions[0].records as readonly Uint8Array[];
   };
 }
@@ -63,24 +57,12 @@ Deno.test("clients that are answered together do not fill the memory with messag
 
 withClient.test("answers that wait for their readers keep their bytes", async (client, world) => {
   const values = [1, 2, 3, 4].map((byte) => new Uint8Array(900_000).fill(byte));
-  for (const value of values) {
-    const builder = new BatchBuilder();
-    builder.add(null, value, 0);
-    const topicData = [{ name: "g", partitionData: [{ index: 0, records: [builder.finish({})] }] }];
-    await client.ask("Produce", 7, { acks: -1, timeoutMs: 1_000, topicData });
-  }
+  for (const value of values) await client.produce(batchWith([{ value }]));
   await using readers = new AsyncDisposableStack();
   const answers = [];
   // Each buffer that is released serves the next fetch.
   for (const fetchOffset of [0, 1, 2, 3, 0, 1, 2, 3]) {
-    const partitions = [{ partition: 0, fetchOffset, partitionMaxBytes: 1 }];
-    const request = {
-      maxWaitMs: 0,
-      minBytes: 1,
-      maxBytes: 1,
-      isolationLevel: 0,
-      topics: [{ topic: "g", partitions }],
-    };
+    const request = fetchRequest(fetchOffset, { maxBytes: 1 });
     answers.push(await readers.use(await world.client("b1")).send("Fetch", 11, request));
   }
   for (const [at, answer] of answers.entries()) {

@@ -1,35 +1,25 @@
 /** Attacks of Kafka clients on a broker's memory and time. */
 
-const HEADER = { version: 11, correlationId: 1, clientId: null };
-
-/** A fetch from `g` of so many partitions, each from its start. */
-function fetchOf(maxWaitMs: number, minBytes: number, maxBytes: number, numbers = [0]) {
-  const partitions = numbers.map((partition) => ({
-    partition,
-    fetchOffset: 0,
-    partitionMaxBytes: maxBytes,
-  }));
-  return { maxWaitMs, minBytes, maxBytes, isolationLevel: 0, topics: [{ topic: "g", partitions }] };
-}
-
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { concatBytes, viewOf } from "../../../lib/base/bytes.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
-import { Prng } from "../../../lib/base/prng.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
-import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { writeRequest } from "../../../lib/queue/kafka/frames.ts";
 import { initProducerIdHandler } from "../../../lib/queue/kafka/transactions.ts";
 import { collectGarbage, heldMemory } from "../../memory.ts";
+import { batchWith } from "../batch/support.ts";
 import { root } from "../metadata/fixture.ts";
-import { batchOf } from "../partition/support.ts";
+import { batchOf, batchOfBytes } from "../partition/support.ts";
 import { REAL } from "../broker/cluster.ts";
+import { fetchRequest } from "./client.ts";
+import { HOST, PEER } from "./peer.ts";
 import { KafkaWorld } from "./world.ts";
 import { processorMs } from "../../processor_time.ts";
 import { eventually } from "../../real_time.ts";
+
+const HEADER = { version: 11, correlationId: 1, clientId: null };
 
 async function connect(address: string): Promise<Deno.TcpConn> {
   const [hostname, port] = address.split(":");
@@ -81,7 +71,11 @@ Deno.test("attack: Kafka clients with unfinished requests fill the memory of a b
 
 Deno.test("attack: Kafka clients with requests behind one that waits fill the memory of a broker", async () => {
   await using world = await KafkaWorld.start(1, REAL);
-  const waits = writeRequest("Fetch", HEADER, fetchOf(60_000, 1, 1_000));
+  const waits = writeRequest(
+    "Fetch",
+    HEADER,
+    fetchRequest(0, { maxWaitMs: 60_000, maxBytes: 1_000 }),
+  );
   const large = unfinished(limits.kafkaRequestBytes);
   // Five bytes complete it.
   await flood(world, concatBytes([waits, large, new Uint8Array(5)]));
@@ -102,33 +96,24 @@ Deno.test("attack: Kafka clients that have not logged in send large requests", a
 /** Produces so many messages of the largest size. */
 async function fill(world: KafkaWorld, count: number): Promise<void> {
   using client = await world.client("b1");
-  for (let at = 0; at < count; at += 1) {
-    const builder = new BatchBuilder();
-    builder.add(null, new Uint8Array(limits.messageBytes - 1), 1_000);
-    const partitionData = [{ index: 0, records: [builder.finish()] }];
-    const topicData = [{ name: "g", partitionData }];
-    await client.ask("Produce", 7, { acks: -1, timeoutMs: 5_000, topicData });
-  }
+  const batch = batchOfBytes(limits.messageBytes - 1);
+  for (let at = 0; at < count; at += 1) await client.produce(batch);
 }
 
 Deno.test("attack: Kafka clients that wait for more than there is fill the memory of a broker", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   await fill(world, 3);
-  const most = 2 ** 30;
-  const request = (maxWaitMs: number) => fetchOf(maxWaitMs, most, most);
+  const most = { minBytes: 2 ** 30, maxBytes: 2 ** 30 };
+  const waits = writeRequest("Fetch", HEADER, fetchRequest(0, { ...most, maxWaitMs: 60_000 }));
   const { address } = world.brokers.get("b1").broker;
   const sockets: Deno.TcpConn[] = [];
   for (let at = 0; at < 250; at += 1) {
     sockets.push(await connect(address));
-    await send(sockets[at], writeRequest("Fetch", HEADER, request(60_000)));
+    await send(sockets[at], waits);
   }
   {
     using client = await world.client("b1");
-    const { responses: [{ partitions: [{ records }] }] } = await client.ask(
-      "Fetch",
-      11,
-      request(200),
-    );
+    const [{ records }] = await client.fetch(0, { ...most, maxWaitMs: 200 });
     assert(records!.length > 2 * limits.messageBytes, "all that there is, when the time is over");
   }
   await eventually("they hold little", () => heldMemory().buffersBytes < 500 * 1024 * 1024);
@@ -139,7 +124,8 @@ Deno.test("attack: Kafka clients that read no answers fill the memory of a broke
   await using world = await KafkaWorld.start(1, REAL);
   const { address } = world.brokers.get("b1").broker;
   await fill(world, 10);
-  const request = writeRequest("Fetch", HEADER, fetchOf(0, 1, 2 * limits.peerFrameBytes));
+  const all = fetchRequest(0, { maxBytes: 2 * limits.peerFrameBytes });
+  const request = writeRequest("Fetch", HEADER, all);
   const sockets: Deno.TcpConn[] = [];
   const answerBytes = async () => {
     const socket = await connect(address);
@@ -185,13 +171,8 @@ async function leavesTurns<T>(request: () => Promise<T>): Promise<T> {
 Deno.test("attack: one request has a broker look up dozens of times at once", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
-  const records = [batchOf(9_000, {}, 5_000)];
-  const topicData = [{ name: "g", partitionData: [{ index: 0, records }] }];
-  await client.ask("Produce", 7, { acks: -1, timeoutMs: 5_000, topicData });
-  const partitions = Array.from({ length: 60 }, () => ({
-    partitionIndex: 0,
-    timestamp: 13_000,
-  }));
+  await client.produce(batchOf(9_000, {}, 5_000));
+  const partitions = Array.from({ length: 60 }, () => ({ partitionIndex: 0, timestamp: 13_000 }));
   const request = { topics: [{ name: "g", partitions }] };
   const { topics } = await leavesTurns(() => client.ask("ListOffsets", 4, request));
   assert(topics[0].partitions.every(({ offset }) => offset === 8_000));
@@ -200,9 +181,8 @@ Deno.test("attack: one request has a broker look up dozens of times at once", as
 Deno.test("attack: one request has hundreds of batches that are small and take long", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
-  const builder = new BatchBuilder();
-  builder.add(null, new Uint8Array(limits.messageBytes - 1), 1_000);
-  const records = [builder.finish({ compression: "zstd" }).slice()];
+  const value = new Uint8Array(limits.messageBytes - 1);
+  const records = [batchWith([{ value }], { compression: "zstd" }).slice()];
   const partitionData = Array.from({ length: 200 }, () => ({ index: 0, records }));
   const topicData = [{ name: "g", partitionData }];
   const request = { acks: -1, timeoutMs: 5_000, topicData };
@@ -214,21 +194,17 @@ Deno.test("attack: one request has hundreds of batches that are small and take l
 Deno.test("attack: one request asks for thousands of partitions that do not exist", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
-  const request = fetchOf(0, 1, 1_000, Array.from({ length: 10_000 }, (_, at) => at + 1));
-  const { responses } = await leavesTurns(() => client.ask("Fetch", 11, request));
-  assert(responses[0].partitions.every(({ errorCode }) => errorCode === 6));
+  const partitions = Array.from({ length: 10_000 }, (_, at) => at + 1);
+  const answers = await leavesTurns(() => client.fetch(0, { maxBytes: 1_000, partitions }));
+  assert(answers.every(({ errorCode }) => errorCode === 6));
 });
 
 Deno.test("attack: a partition that is fetched thousands of times in one request", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
-  const { responses } = await client.ask(
-    "Fetch",
-    11,
-    fetchOf(60_000, 1, 1_000, Array(5_000).fill(0)),
-  );
-  const codes = responses[0].partitions.map(({ errorCode }) => errorCode);
-  assertEquals([...new Set(codes)], [0, 42]);
+  const partitions = Array(5_000).fill(0);
+  const answers = await client.fetch(0, { maxWaitMs: 60_000, maxBytes: 1_000, partitions });
+  assertEquals([...new Set(answers.map(({ errorCode }) => errorCode))], [0, 42]);
 });
 
 Deno.test("attack: Kafka clients that ask for transactions fill the log of a broker", async () => {
@@ -236,13 +212,11 @@ Deno.test("attack: Kafka clients that ask for transactions fill the log of a bro
   const logger = { ...silentLogger, warn: () => void (lines += 1) };
   const partitionRequest = () =>
     Promise.reject(new TrilogError("unsupported_version", "Cannot use transactions: test"));
-  const host = { random: new Prng(1), clock: systemClock, logger, queue: { partitionRequest } };
-  const handler = initProducerIdHandler(host as never);
-  const peer = { login: { principal: { kind: "anonymous" } }, host: "h" };
+  const handler = initProducerIdHandler({ ...HOST, logger, queue: { partitionRequest } } as never);
   const noProducer = { producerId: -1, producerEpoch: -1 };
   const request = { transactionalId: "t", transactionTimeoutMs: 1, ...noProducer };
   for (let at = 0; at < 100; at += 1) {
-    const answer = await handler(request, { clientId: "c", peer, version: 5 } as never);
+    const answer = await handler(request, { clientId: "c", peer: PEER, version: 5 });
     assertEquals(answer?.errorCode, kafkaError.transactionalIdAuthorizationFailed);
   }
   assertEquals(lines, 1);

@@ -1,72 +1,36 @@
 /** Kafka's protocol byte by byte, against real brokers. */
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { displayText } from "../../../lib/base/bytes.ts";
 import { BATCH_MAGIC, readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
-import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { batchesIn, recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { clientToken } from "../../../lib/consensus/net/keys.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import { writeRequest } from "../../../lib/queue/kafka/frames.ts";
-import type { Asked } from "../../../lib/queue/kafka/messages/mod.ts";
+import { apis, type Asked } from "../../../lib/queue/kafka/messages/mod.ts";
 import { largeBatch, lineOf } from "../batch/large_batch.ts";
-import { fromBase64 } from "../batch/support.ts";
+import { batchWith } from "../batch/support.ts";
 import { REAL } from "../broker/cluster.ts";
 import { batchOf, batchOfBytes, sentBy } from "../partition/support.ts";
 import { root } from "../metadata/fixture.ts";
-import type { RawKafkaClient } from "./client.ts";
+import { type FetchOptions, produceRequest, type RawKafkaClient } from "./client.ts";
 import { KafkaWorld, withClient } from "./world.ts";
 import recorded from "../batch/recorded.json" with { type: "json" };
 
 /** A producer id as a Kafka client gets it. */
 const PRODUCER = 2 ** 51 + 7;
 
-function produceRequest(batch: Uint8Array, acks = -1): Asked<"Produce"> {
-  const partitionData = [{ index: 0, records: [batch] }];
-  return { acks, timeoutMs: 1_000, topicData: [{ name: "g", partitionData }] };
-}
-
-async function produce(client: RawKafkaClient, batch: Uint8Array, acks = -1) {
-  const { responses } = await client.ask("Produce", 7, produceRequest(batch, acks));
-  const [{ errorCode, baseOffset }] = responses[0].partitionResponses;
-  return [errorCode, baseOffset];
-}
-
-async function fetch(
-  client: RawKafkaClient,
-  fetchOffset: number,
-  more: { maxWaitMs?: number; minBytes?: number; partitionMaxBytes?: number; maxBytes?: number } =
-    {},
-) {
-  const { maxWaitMs = 0, minBytes = 1, partitionMaxBytes = 1_000_000, maxBytes = 1_000_000 } = more;
-  const partitions = [{ partition: 0, fetchOffset, partitionMaxBytes }];
-  const request = { maxWaitMs, minBytes, maxBytes, isolationLevel: 0 };
-  const { responses } = await client.ask("Fetch", 11, {
-    ...request,
-    topics: [{ topic: "g", partitions }],
-  });
-  const [{ errorCode, highWatermark, records }] = responses[0].partitions;
+/** `from`: the base offset of each batch. */
+async function fetch(client: RawKafkaClient, fetchOffset: number, options?: FetchOptions) {
+  const [{ errorCode, highWatermark, records }] = await client.fetch(fetchOffset, options);
   const batches = [...batchesIn(records!)];
-  return {
-    errorCode,
-    highWatermark,
-    batches,
-    from: batches.map((one) => readBatchHeader(one).baseOffset),
-  };
+  const from = batches.map((one) => readBatchHeader(one).baseOffset);
+  return { errorCode, highWatermark, batches, from };
 }
 
 /** First and last version of each api, by its number, that Kafka clients were seen to need. */
 const VERSIONS: Readonly<Record<number, readonly [from: number, to: number]>> = {
-  ...{
-    0: [0, 13],
-    1: [4, 18],
-    2: [0, 11],
-    3: [0, 13],
-    8: [2, 10],
-    9: [1, 10],
-    10: [0, 6],
-    11: [0, 9],
-  },
+  ...{ 0: [0, 13], 1: [4, 18], 2: [0, 11], 3: [0, 13], 8: [2, 10], 9: [1, 10] },
+  ...{ 10: [0, 6], 11: [0, 9] },
   ...{ 12: [0, 4], 13: [0, 5], 14: [0, 5], 15: [0, 6], 16: [0, 5], 17: [0, 1], 18: [0, 5] },
   ...{ 19: [0, 7], 20: [0, 6], 21: [0, 2], 22: [0, 5], 23: [0, 4], 32: [0, 4], 33: [0, 2] },
   ...{ 36: [0, 2], 37: [0, 3], 42: [0, 3], 44: [0, 1], 47: [0, 0], 60: [0, 2] },
@@ -89,8 +53,8 @@ withClient.test(
   "batches pass through: only the offset and the leader's epoch are set",
   async (client, world) => {
     const batches = [batchOf(3), batchOf(2)];
-    assertEquals(await produce(client, batches[0]), [kafkaError.none, 0]);
-    assertEquals(await produce(client, batches[1], 1), [kafkaError.none, 3]);
+    assertEquals(await client.produce(batches[0]), [kafkaError.none, 0]);
+    assertEquals(await client.produce(batches[1], 1), [kafkaError.none, 3]);
     const fetched = await fetch(client, 0);
     assertEquals([fetched.from, fetched.highWatermark], [[0, 3], 5]);
     const { term } = world.brokers.partition("b1")!.replica.raft;
@@ -102,10 +66,10 @@ withClient.test(
 );
 
 withClient.test("a fetch returns the batch that holds its offset, and the first one whole", async (client) => {
-  for (const count of [3, 2, 4]) await produce(client, batchOf(count));
+  for (const count of [3, 2, 4]) await client.produce(batchOf(count));
   assertEquals((await fetch(client, 4)).from, [3, 5]);
   assertEquals((await fetch(client, 0, { partitionMaxBytes: 1 })).from, [0]);
-  assertEquals((await fetch(client, 0, { maxBytes: 1 })).from, [0]);
+  assertEquals((await fetch(client, 0, { maxBytes: 1, partitionMaxBytes: 1_000_000 })).from, [0]);
   assertEquals((await fetch(client, 9)).from, []);
   assertEquals((await fetch(client, 10)).errorCode, kafkaError.offsetOutOfRange);
 });
@@ -115,7 +79,7 @@ Deno.test("a fetch at the end waits for the next message", async () => {
   using consumer = await world.client("b1");
   using producer = await world.client("b1");
   const waiting = fetch(consumer, 0, { maxWaitMs: 20_000 });
-  await produce(producer, batchOf(1));
+  await producer.produce(batchOf(1));
   assertEquals((await waiting).from, [0]);
 });
 
@@ -123,11 +87,11 @@ Deno.test("a fetch waits until there is as much as it wants, or its time is over
   await using world = await KafkaWorld.start(1);
   using consumer = await world.client("b1");
   using producer = await world.client("b1");
-  await produce(producer, batchOf(1));
+  await producer.produce(batchOf(1));
   assertEquals((await fetch(consumer, 0, { minBytes: 1_000, maxWaitMs: 50 })).from, [0]);
   const waiting = fetch(consumer, 0, { minBytes: 1_000, maxWaitMs: 20_000 });
-  await produce(producer, batchOf(1));
-  await produce(producer, batchOfBytes(1_000));
+  await producer.produce(batchOf(1));
+  await producer.produce(batchOfBytes(1_000));
   assertEquals((await waiting).from, [0, 1, 2]);
 });
 
@@ -143,24 +107,17 @@ withClient.test("a fetch session is refused: each fetch names its partitions", a
 });
 
 withClient.test("retries of an idempotent producer are recognised, gaps are refused", async (client) => {
-  const made = await client.ask("InitProducerId", 1, {
-    transactionalId: null,
-    transactionTimeoutMs: 0,
-  });
+  const init = (version: number, transactionalId: string | null) =>
+    client.ask("InitProducerId", version, { transactionalId, transactionTimeoutMs: 0 });
+  const made = await init(1, null);
   assertEquals([made.errorCode, made.producerEpoch], [kafkaError.none, 0]);
   // A producer that the partition has forgotten goes on with any number.
-  assertEquals(await produce(client, sentBy(made.producerId, 40, 2)), [kafkaError.none, 0]);
-  assertEquals(await produce(client, sentBy(made.producerId, 42)), [kafkaError.none, 2]);
-  assertEquals(await produce(client, sentBy(made.producerId, 40, 2)), [kafkaError.none, 0]);
-  assertEquals(
-    await produce(client, sentBy(made.producerId, 44)),
-    [kafkaError.outOfOrderSequenceNumber, -1],
-  );
-  const transactional = await client.ask("InitProducerId", 0, {
-    transactionalId: "t",
-    transactionTimeoutMs: 0,
-  });
-  assertEquals(transactional.errorCode, kafkaError.invalidTransactionTimeout);
+  assertEquals(await client.produce(sentBy(made.producerId, 40, 2)), [kafkaError.none, 0]);
+  assertEquals(await client.produce(sentBy(made.producerId, 42)), [kafkaError.none, 2]);
+  assertEquals(await client.produce(sentBy(made.producerId, 40, 2)), [kafkaError.none, 0]);
+  const behindGap = sentBy(made.producerId, 44);
+  assertEquals(await client.produce(behindGap), [kafkaError.outOfOrderSequenceNumber, -1]);
+  assertEquals((await init(0, "t")).errorCode, kafkaError.invalidTransactionTimeout);
 });
 
 withClient.test("many requests of a connection are under way at once, and answered in order", async (client) => {
@@ -185,15 +142,15 @@ Deno.test("what cannot be taken is refused with the code that clients expect", a
   await using world = await KafkaWorld.start(2);
   {
     using client = await world.client("b1");
-    assertEquals(await produce(client, batchOf(1), 2), [kafkaError.invalidRequiredAcks, -1]);
+    assertEquals(await client.produce(batchOf(1), 2), [kafkaError.invalidRequiredAcks, -1]);
     const broken = batchOf(1);
     broken[broken.length - 1] ^= 1;
-    assertEquals(await produce(client, broken), [kafkaError.corruptMessage, -1]);
+    assertEquals(await client.produce(broken), [kafkaError.corruptMessage, -1]);
     const large = new Uint8Array(1_200_000).fill(BATCH_MAGIC);
-    assertEquals(await produce(client, large), [kafkaError.messageTooLarge, -1]);
+    assertEquals(await client.produce(large), [kafkaError.messageTooLarge, -1]);
   }
   using client = await world.client("b2");
-  assertEquals(await produce(client, batchOf(1)), [kafkaError.notLeaderOrFollower, -1]);
+  assertEquals(await client.produce(batchOf(1)), [kafkaError.notLeaderOrFollower, -1]);
   assertEquals((await fetch(client, 0)).errorCode, kafkaError.notLeaderOrFollower);
 });
 
@@ -218,9 +175,7 @@ withClient.test("a request with large batches for many partitions is taken in on
   const { messageTooLarge, notLeaderOrFollower } = kafkaError;
   const refused = [["g", messageTooLarge], ["none", notLeaderOrFollower]];
   assertEquals(await outcomes(7), [["g", 0, 1, 2, 3, 4], ...refused]);
-  await client.write(
-    writeRequest("Produce", { version: 7, correlationId: 0, clientId: null }, request(0)),
-  );
+  await client.send("Produce", 7, request(0));
   assertEquals(await outcomes(2), [["g", 10, 11, 12, 13, 14], ...refused]);
   assertEquals(await outcomes(12), [["g", 15, 16, 17, 18, 19], ...refused]);
 });
@@ -244,24 +199,23 @@ Deno.test("a batch that is large when unpacked is stored as several, in the orde
   const { batches: [last] } = await fetch(client, 2 * count + 2);
   assertEquals(displayText([...recordsOf(last)].at(-1)!.value!), lineOf(count - 1));
   const numbered = largeBatch(count, "gzip", PRODUCER);
-  assertEquals(await produce(client, numbered), [kafkaError.messageTooLarge, -1]);
+  assertEquals(await client.produce(numbered), [kafkaError.messageTooLarge, -1]);
   await client.send("Produce", 7, produceRequest(large, 0));
-  assertEquals(await produce(client, batchOf(1)), [kafkaError.none, 3 * count + 6]);
+  assertEquals(await client.produce(batchOf(1)), [kafkaError.none, 3 * count + 6]);
 });
 
 Deno.test("a large batch is given up when its client leaves, unless that wants no answer", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   const count = 4_000;
   const large = largeBatch(count, "gzip");
-  const header = { version: 7, correlationId: 1, clientId: null };
   for (const acks of [-1, 0]) {
     using client = await world.client("b1");
-    await client.write(writeRequest("Produce", header, produceRequest(large, acks)));
+    await client.send("Produce", 7, produceRequest(large, acks));
   }
   const { machine } = world.brokers.partition("b1")!;
   await world.brokers.until("the second batch", () => machine.endOffset > 0);
   using client = await world.client("b1");
-  assertEquals(await produce(client, batchOf(1)), [kafkaError.none, count]);
+  assertEquals(await client.produce(batchOf(1)), [kafkaError.none, count]);
 });
 
 Deno.test("the token for clients is the password of the user token", async () => {
@@ -273,21 +227,18 @@ Deno.test("the token for clients is the password of the user token", async () =>
   using client = await world.client("b1");
   assertEquals(await client.logIn("token", "guess"), kafkaError.saslAuthenticationFailed);
   assertEquals(await client.logIn("token", clientToken("")), kafkaError.none);
-  assertEquals(await produce(client, batchOf(1)), [kafkaError.none, 0]);
+  assertEquals(await client.produce(batchOf(1)), [kafkaError.none, 0]);
 });
 
 withClient.test(
   "offsets are found by place, by time and by the epoch of a leader",
   async (client, world) => {
-    await produce(client, batchOf(3, {}, 5_000));
-    await produce(client, batchOf(3, {}, 7_000));
-    await produce(client, batchOf(1, {}, 6_000));
+    await client.produce(batchOf(3, {}, 5_000));
+    await client.produce(batchOf(3, {}, 7_000));
+    await client.produce(batchOf(1, {}, 6_000));
     const look = async (timestamp: number, version = 4) => {
-      const partitions = [{ partitionIndex: 0, timestamp }];
-      const { topics } = await client.ask("ListOffsets", version, {
-        topics: [{ name: "g", partitions }],
-      });
-      const [found] = topics[0].partitions;
+      const topics = [{ name: "g", partitions: [{ partitionIndex: 0, timestamp }] }];
+      const [found] = (await client.ask("ListOffsets", version, { topics })).topics[0].partitions;
       return version === 0 ? found.oldStyleOffsets : [found.offset, found.timestamp];
     };
     assertEquals(await look(-1), [7, -1]);
@@ -299,11 +250,9 @@ withClient.test(
     assertEquals(await look(-1, 0), [7]);
     const { term } = world.brokers.partition("b1")!.replica.raft;
     const endOf = async (leaderEpoch: number) => {
-      const partitions = [{ partition: 0, leaderEpoch }];
-      const { topics } = await client.ask("OffsetForLeaderEpoch", 3, {
-        topics: [{ topic: "g", partitions }],
-      });
-      return [topics[0].partitions[0].leaderEpoch, topics[0].partitions[0].endOffset];
+      const topics = [{ topic: "g", partitions: [{ partition: 0, leaderEpoch }] }];
+      const [end] = (await client.ask("OffsetForLeaderEpoch", 3, { topics })).topics[0].partitions;
+      return [end.leaderEpoch, end.endOffset];
     };
     assertEquals(await endOf(term), [term, 7]);
     assertEquals(await endOf(0), [0, 0]);
@@ -312,18 +261,14 @@ withClient.test(
 
 withClient.test("message sets of old producers are stored as record batches", async (client) => {
   for (const [at, { set, compression }] of recorded.old.entries()) {
-    const records = [fromBase64(set)];
-    const topicData = [{ name: "g", partitionData: [{ index: 0, records }] }];
-    const request = { acks: 1, timeoutMs: 1_000, topicData };
-    const { responses } = await client.ask("Produce", 2, request);
-    assertEquals(responses[0].partitionResponses[0].baseOffset, 3 * at);
+    assertEquals(await client.produce(Uint8Array.fromBase64(set), 1, 2), [kafkaError.none, 3 * at]);
     const { batches: [batch] } = await fetch(client, 3 * at);
     assertEquals(readBatchHeader(batch).compression, compression);
   }
 });
 
 withClient.test("records are deleted up to an offset, batch by batch", async (client, world) => {
-  for (const count of [3, 2, 4]) await produce(client, batchOf(count));
+  for (const count of [3, 2, 4]) await client.produce(batchOf(count));
   const deleteBefore = async (offset: number) => {
     const topics = [{ name: "g", partitions: [{ partitionIndex: 0, offset }] }];
     const response = await client.ask("DeleteRecords", 1, { topics, timeoutMs: 1_000 });
@@ -413,14 +358,26 @@ Deno.test("a client that breaks the protocol loses its connection, and no one el
     await client.write(Uint8Array.from(bytes));
     assertEquals(await client.read(), null);
   }
-  assertEquals(await produce(sound, batchOf(1)), [kafkaError.none, 0]);
+  assertEquals(await sound.produce(batchOf(1)), [kafkaError.none, 0]);
 });
 
 withClient.test("a batch of many messages is one entry, whatever its size", async (client) => {
-  const builder = new BatchBuilder();
-  for (let at = 0; at < 900; at += 1) builder.add(null, new Uint8Array(1_000).fill(at), at);
-  const batch = builder.finish({});
-  assertEquals(await produce(client, batch), [kafkaError.none, 0]);
+  const message = (at: number) => ({ value: new Uint8Array(1_000).fill(at), timestampMs: at });
+  const batch = batchWith(Array.from({ length: 900 }, (_, at) => message(at)));
+  assertEquals(await client.produce(batch), [kafkaError.none, 0]);
   const fetched = await fetch(client, 899, { partitionMaxBytes: 10 });
   assertEquals(fetched.batches[0].subarray(16), batch.subarray(16));
+});
+
+Deno.test("a broker that has just started offers what the cluster's level has", async () => {
+  await using world = await KafkaWorld.start(1);
+  world.level = 1;
+  world.onLevelAsked = () =>
+    queueMicrotask(() => {
+      world.level = 2;
+      world.levelHeard.resolve();
+    });
+  using client = await world.client("b1");
+  const { apiKeys } = await client.ask("ApiVersions", 0, {});
+  assert(apiKeys.some(({ apiKey }) => apiKey === apis.EndTxn.key));
 });

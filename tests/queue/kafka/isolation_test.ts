@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { batchesIn, endOffsetOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import { batchOf } from "../partition/support.ts";
-import type { RawKafkaClient } from "./client.ts";
+import { produceRequest, type RawKafkaClient } from "./client.ts";
 import { withClient } from "./world.ts";
 
 const P = 2 ** 51;
@@ -14,26 +14,15 @@ const LATEST = -1;
 async function produce(client: RawKafkaClient, producerId?: number) {
   const transaction = { producerEpoch: 0, baseSequence: 0, isTransactional: true };
   const batch = batchOf(1, producerId === undefined ? {} : { ...transaction, producerId });
-  const { responses } = await client.ask("Produce", 7, {
-    transactionalId: "t",
-    acks: -1,
-    timeoutMs: 1_000,
-    topicData: [{ name: "g", partitionData: [{ index: 0, records: [batch] }] }],
-  });
+  const request = { ...produceRequest(batch), transactionalId: "t" };
+  const { responses } = await client.ask("Produce", 7, request);
   const [{ errorCode, baseOffset }] = responses[0].partitionResponses;
   return [errorCode, baseOffset];
 }
 
 /** What a consumer comes to from the first message on: the end, and the offset after its last batch. */
 async function read(client: RawKafkaClient, isolationLevel: number) {
-  const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000_000 }];
-  const sizes = { maxWaitMs: 0, minBytes: 1, maxBytes: 1_000_000 };
-  const fetched = await client.ask("Fetch", 11, {
-    ...sizes,
-    isolationLevel,
-    topics: [{ topic: "g", partitions }],
-  });
-  const [{ records, lastStableOffset, highWatermark }] = fetched.responses[0].partitions;
+  const [{ records, lastStableOffset, highWatermark }] = await client.fetch(0, { isolationLevel });
   const listed = await client.ask("ListOffsets", 5, {
     replicaId: -1,
     isolationLevel,

@@ -5,11 +5,10 @@ import type { Principal, UserVerifiers } from "../../../lib/consensus/net/creden
 import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import { readResponse, writeRequest } from "../../../lib/queue/kafka/frames.ts";
 import { loginHandlers } from "../../../lib/queue/kafka/gateway.ts";
 import type { ApiName, Asked } from "../../../lib/queue/kafka/messages/mod.ts";
 import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire.ts";
-import { loginAgainst, PEER } from "./peer.ts";
+import { dispatch, loginAgainst, PEER } from "./peer.ts";
 
 const verifiers = verifiersOf("pencil", () => new Uint8Array(16));
 const RIGHT = utf8("\0ann\0pencil");
@@ -29,17 +28,18 @@ class Visitor {
   constructor(withPlain = true, isReady = true) {
     const find = (name: string) => name === "ann" ? this.present : null;
     const directory = { ready: isReady, required: true, find };
-    const login = loginAgainst(directory, {
-      withPlain,
-      admit: (principal) => this.admitted.push(principal),
-    });
-    this.peer = { ...PEER, login };
+    const admit = (principal: Principal) => this.admitted.push(principal);
+    this.peer = { ...PEER, login: loginAgainst(directory, { withPlain, admit }) };
   }
 
-  async ask<Name extends ApiName>(name: Name, version: number, request: Asked<Name>) {
-    const header = { version, correlationId: 1 };
-    const frame = writeRequest(name, { ...header, clientId: null }, request);
-    return readResponse(name, header, await this.send(frame.subarray(FRAME_LENGTH_BYTES)));
+  ask<Name extends ApiName>(name: Name, version: number, request: Asked<Name>) {
+    return dispatch(this.dispatcher, name, version, request, this.peer);
+  }
+
+  /** By PLAIN. */
+  async logIn(authBytes: Uint8Array) {
+    await this.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
+    return await this.ask("SaslAuthenticate", 1, { authBytes });
   }
 
   /** The answer to a frame, both without their lengths. */
@@ -58,8 +58,7 @@ class Visitor {
 Deno.test("a broker that has not heard of the users yet calls no password wrong", async () => {
   const visitor = new Visitor(true, false);
   visitor.present = null;
-  await visitor.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
-  const { errorCode } = await visitor.ask("SaslAuthenticate", 1, { authBytes: RIGHT });
+  const { errorCode } = await visitor.logIn(RIGHT);
   assertEquals(errorCode, kafkaError.notEnoughReplicas, "which clients take for temporary");
 });
 
@@ -76,21 +75,17 @@ Deno.test("a client is served after it has logged in", async () => {
   assertEquals(refused.errorCode, kafkaError.saslAuthenticationFailed);
   assertEquals(refused.errorMessage, "Cannot log in: the user or password is wrong");
   assertEquals([await visitor.isServed(), visitor.admitted], [false, []]);
-  await visitor.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
-  const done = await visitor.ask("SaslAuthenticate", 1, { authBytes: RIGHT });
+  const done = await visitor.logIn(RIGHT);
   assertEquals(done.errorCode, kafkaError.none);
-  assertEquals([await visitor.isServed(), visitor.admitted], [true, [{
-    kind: "user",
-    name: "ann",
-  }]]);
+  assertEquals(await visitor.isServed(), true);
+  assertEquals(visitor.admitted, [{ kind: "user", name: "ann" }]);
 });
 
 Deno.test("attack: a login outlives the user and the password", async () => {
   const newer = verifiersOf("another", () => new Uint8Array(16));
   for (const changed of [newer, null]) {
     const visitor = new Visitor();
-    await visitor.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
-    await visitor.ask("SaslAuthenticate", 1, { authBytes: RIGHT });
+    await visitor.logIn(RIGHT);
     visitor.present = { ...verifiers };
     assertEquals(await visitor.isServed(), true, "another copy of the same");
     visitor.present = changed;
@@ -104,9 +99,8 @@ Deno.test("attack: a login outlives the user and the password", async () => {
   const first = `n=ann,r=c,r=cn,s=${new Uint8Array(16).toBase64()},i=16384`;
   const keys = new PasswordKeys("sha-256", "pencil", new Uint8Array(16), 16_384);
   const proof = keys.proof(utf8(`${first},${final}`)).toBase64();
-  const { errorCode } = await late.ask("SaslAuthenticate", 1, {
-    authBytes: utf8(`${final},p=${proof}`),
-  });
+  const authBytes = utf8(`${final},p=${proof}`);
+  const { errorCode } = await late.ask("SaslAuthenticate", 1, { authBytes });
   assertEquals(errorCode, kafkaError.saslAuthenticationFailed);
 });
 

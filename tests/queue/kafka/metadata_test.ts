@@ -1,16 +1,34 @@
 import { assert, assertEquals } from "@std/assert";
 import { ClusterView } from "../../../lib/queue/kafka/cluster_view.ts";
+import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import type { KafkaHost } from "../../../lib/queue/kafka/host.ts";
-import { metadataHandler } from "../../../lib/queue/kafka/metadata.ts";
-import { NO_UUID } from "../../../lib/queue/kafka/schema.ts";
+import type { KafkaRequest } from "../../../lib/queue/kafka/messages/mod.ts";
+import {
+  describeTopicPartitionsHandler,
+  metadataHandler,
+} from "../../../lib/queue/kafka/metadata.ts";
 import { TopicConfigs } from "../../../lib/queue/kafka/topic_configs.ts";
 import { nodeNumbersMethod } from "../../../lib/queue/protocol/mod.ts";
 import { HOMES_TOPIC } from "../../../lib/queue/protocol/work.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { batchOf } from "../partition/support.ts";
-import { PEER } from "./peer.ts";
+import { produceRequest } from "./client.ts";
+import { dispatch, HOST, PEER } from "./peer.ts";
 import { KafkaWorld, withClient } from "./world.ts";
+
+/** Gives the leader that a broker names for the first partition, and how long it took for that. */
+function leaderNamer(clock: VirtualClock, more: object) {
+  const host = { ...HOST, clock, ...more };
+  const Metadata = metadataHandler(host, new ClusterView(host), new TopicConfigs(host));
+  const dispatcher = new Dispatcher({ Metadata });
+  return async (topics: readonly { readonly name: string }[] | null) => {
+    const startMs = clock.monotonicMs();
+    const request = { topics, allowAutoTopicCreation: false };
+    const answer = await clock.settle(dispatch(dispatcher, "Metadata", 8, request));
+    const { leaderId } = answer.topics[0].partitions[0];
+    return { leaderId, tookMs: clock.monotonicMs() - startMs };
+  };
+}
 
 Deno.test("a client that waits for a leader has the managers asked now and then", async () => {
   const clock = new VirtualClock();
@@ -29,20 +47,9 @@ Deno.test("a client that waits for a leader has the managers asked now and then"
       return Promise.resolve(cluster);
     },
   };
-  const host = { name: "b1", clock, managers, served: () => undefined } as unknown as KafkaHost;
-  const handler = metadataHandler(host, new ClusterView(host), new TopicConfigs(host));
-  const request = {
-    topics: [{ name: "new", topicId: NO_UUID }],
-    allowAutoTopicCreation: false,
-    includeClusterAuthorizedOperations: false,
-    includeTopicAuthorizedOperations: false,
-  };
-  const startMs = clock.monotonicMs();
-  const answer = await clock.settle(
-    Promise.resolve(handler(request, { version: 8, clientId: null, peer: PEER })),
-  );
-  assertEquals(answer!.topics[0].partitions[0].leaderId, 1);
-  assert(clock.monotonicMs() - startMs >= 5_000, "time for the replicas to find a leader");
+  const { leaderId, tookMs } = await leaderNamer(clock, { managers })([{ name: "new" }]);
+  assertEquals(leaderId, 1);
+  assert(tookMs >= 5_000, "time for the replicas to find a leader");
   assert(asked > 5 && asked < 30, `asked ${asked} times`);
 });
 
@@ -56,14 +63,10 @@ Deno.test("the successor of a lost leader is waited for, but not by each client 
   const nodes = brokers.map(({ id }, at) => ({ id, number: at + 1 }));
   const managers = { request: () => Promise.resolve({ clusterId: "c", topics, brokers, nodes }) };
   const raft = { term: 1, leader: null as string | null };
-  const served = () => ({ replica: { raft } });
-  const host = { name: "b1", clock, managers, served, hasConnection: () => true } as never;
-  const handler = metadataHandler(host, new ClusterView(host), new TopicConfigs(host));
+  const ask = leaderNamer(clock, { managers, served: () => ({ replica: { raft } }) });
   const named = async () => {
-    const startMs = clock.monotonicMs();
-    const asked = handler({ topics: null } as never, { version: 8, clientId: null, peer: PEER });
-    const { leaderId } = (await clock.settle(Promise.resolve(asked)))!.topics[0].partitions[0];
-    return { leaderId, hasWaited: clock.monotonicMs() - startMs >= 100 };
+    const { leaderId, tookMs } = await ask(null);
+    return { leaderId, hasWaited: tookMs >= 100 };
   };
   clock.after(100, () => raft.leader = "b2");
   assertEquals(await named(), { leaderId: 2, hasWaited: true });
@@ -114,14 +117,40 @@ Deno.test("a dead broker is no replica in sync, and no client is sent to it", as
 
 Deno.test("attack: a client writes to the topic in which the cluster keeps its groups", async () => {
   await using world = await KafkaWorld.start(1);
-  const replicas = world.brokers.ids("b1");
-  const founded = { topic: HOMES_TOPIC, replicas, founders: replicas };
-  world.brokers.managers.want("p/9/0", founded);
-  await world.brokers.led("b1", "p/9/0");
+  await world.found("p/9/0", HOMES_TOPIC);
   using client = await world.client("b1");
-  const partitionData = [{ index: 0, records: [batchOf(1)] }];
-  const topicData = [{ name: HOMES_TOPIC, partitionData }];
-  const { responses } = await client.ask("Produce", 7, { acks: 1, timeoutMs: 1, topicData });
+  const { responses } = await client.ask("Produce", 7, produceRequest(batchOf(1), 1, HOMES_TOPIC));
   const [{ errorCode }] = responses[0].partitionResponses;
   assertEquals(errorCode, kafkaError.notLeaderOrFollower);
+});
+
+type Request = KafkaRequest<"DescribeTopicPartitions">;
+
+Deno.test("pages of any size name each partition once, and each missing topic", async () => {
+  const topic = (name: string, count: number) => ({
+    name,
+    errorCode: count === 0 ? 3 : 0,
+    partitions: Array.from({ length: count }, (_, partitionIndex) => {
+      return { errorCode: 0, partitionIndex, leaderId: 1, replicaNodes: [1], isrNodes: [1] };
+    }),
+  });
+  const topics = [topic("c", 2), topic("a", 3), topic("b", 0)];
+  const describe = describeTopicPartitionsHandler(() => ({ brokers: [], topics }));
+  for (const responsePartitionLimit of [1, 2, 3, 4, 5, 6]) {
+    const seen: string[] = [];
+    let cursor: Request["cursor"] = null;
+    let pages = 0;
+    do {
+      const request: Request = { topics: [], responsePartitionLimit, cursor };
+      const page = (await describe(request, { version: 0, clientId: null, peer: PEER }))!;
+      for (const { name, errorCode, partitions } of page.topics) {
+        if (errorCode !== 0) seen.push(`no ${name}`);
+        seen.push(...partitions.map(({ partitionIndex }) => `${name}${partitionIndex}`));
+      }
+      cursor = page.nextCursor;
+      pages += 1;
+    } while (cursor !== null);
+    assertEquals(seen, ["a0", "a1", "a2", "no b", "c0", "c1"]);
+    assertEquals(pages, Math.ceil(5 / responsePartitionLimit));
+  }
 });

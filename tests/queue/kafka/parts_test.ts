@@ -30,11 +30,8 @@ Deno.test("a question is given up when its client has gone, a change is carried 
     if (done === 100) client.abort();
     return Promise.resolve(done);
   };
-  await assertRejects(
-    () => forParts(stretch, items, run, client.signal),
-    TrilogError,
-    "the client left",
-  );
+  const left = () => forParts(stretch, items, run, client.signal);
+  await assertRejects(left, TrilogError, "the client left");
   assert(done < 200, `${done} were carried out`);
   assertEquals((await forParts(stretch, items, run)).length, items.length);
 });

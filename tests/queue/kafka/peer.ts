@@ -1,10 +1,19 @@
-/** The connection of a client that needs no login and may do everything. */
+/** What handlers get without a broker: a host, and the connection of a client that may do everything. */
 
+import { assertEquals, fail } from "@std/assert";
+import { viewOf } from "../../../lib/base/bytes.ts";
+import { silentLogger } from "../../../lib/base/logger.ts";
+import { Prng } from "../../../lib/base/prng.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
+import { randomIdentity } from "../../../lib/base/system_random.ts";
 import { noUsers, type UserDirectory } from "../../../lib/consensus/net/credentials.ts";
-import type { KafkaPeer } from "../../../lib/queue/kafka/dispatcher.ts";
+import type { Dispatcher, KafkaPeer } from "../../../lib/queue/kafka/dispatcher.ts";
+import { readResponse, writeRequest } from "../../../lib/queue/kafka/frames.ts";
+import type { KafkaHost } from "../../../lib/queue/kafka/host.ts";
 import { Login } from "../../../lib/queue/kafka/login.ts";
+import type { ApiName, Asked, KafkaResponseRead } from "../../../lib/queue/kafka/messages/mod.ts";
 import { ProduceOrder } from "../../../lib/queue/kafka/parts.ts";
+import { FRAME_LENGTH_BYTES } from "../../../lib/queue/kafka/wire.ts";
 
 /** The server's side of a login against these users, with a nonce and a salt that never change. */
 export function loginAgainst(
@@ -25,6 +34,7 @@ export function loginAgainst(
   });
 }
 
+const unexpected = () => Promise.reject(new Error("no other server is asked"));
 const login = loginAgainst(noUsers);
 login.become({ kind: "anonymous" });
 const { signal } = new AbortController();
@@ -35,6 +45,42 @@ export const PEER: KafkaPeer = {
   order: new ProduceOrder(systemClock, signal),
   allows: () => true,
   note: () => Promise.resolve(),
-  managers: { request: () => Promise.reject(new Error("no manager is asked")) },
-  groups: { request: () => Promise.reject(new Error("no group is asked for")) },
+  managers: { request: unexpected },
+  groups: { request: unexpected },
 };
+
+/** A broker `b1` without partitions, which reaches no other server. */
+export const HOST: KafkaHost = {
+  name: "b1",
+  makesTopics: true,
+  logDirectory: "data",
+  freeBytes: () => 1_000,
+  managersLog: () => Promise.resolve(null),
+  clock: systemClock,
+  random: new Prng(1),
+  logger: silentLogger,
+  newRequestId: randomIdentity,
+  managers: PEER.managers,
+  groups: { ...PEER.groups, of: () => fail("no group is asked for") },
+  queue: { topic: unexpected, partitionRequest: unexpected },
+  clusterId: () => null,
+  topicOf: () => undefined,
+  served: () => undefined,
+  hasConnection: () => true,
+  allows: () => true,
+};
+
+/** A request through its bytes and those of its response. */
+export async function dispatch<Name extends ApiName>(
+  dispatcher: Dispatcher,
+  name: Name,
+  version: number,
+  request: Asked<Name>,
+  peer = PEER,
+): Promise<KafkaResponseRead<Name>> {
+  const header = { version, correlationId: 7, clientId: "test" };
+  const frame = writeRequest(name, header, request).subarray(FRAME_LENGTH_BYTES);
+  const answer = (await dispatcher.respond(frame, peer))!;
+  assertEquals(viewOf(answer).getInt32(0), answer.length - FRAME_LENGTH_BYTES);
+  return readResponse(name, header, answer.subarray(FRAME_LENGTH_BYTES));
+}

@@ -6,9 +6,9 @@
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import type { Api } from "../../../lib/queue/kafka/api.ts";
+import type { AnyApi } from "../../../lib/queue/kafka/api.ts";
 import { apis } from "../../../lib/queue/kafka/messages/mod.ts";
-import type { Fields, Type } from "../../../lib/queue/kafka/schema.ts";
+import type { Fields } from "../../../lib/queue/kafka/schema.ts";
 
 /** Of an earlier version of Kafka, which has the old versions of messages, and of the present one. */
 const FOLDERS = ["kafka-messages", "kafka-messages-4.4"]
@@ -87,9 +87,7 @@ function ourLinesOf(fields: Fields, version: number, depth = 0): string[] {
   ]);
 }
 
-type AnyType = Type<unknown, never>;
-
-for (const [name, api] of Object.entries<Api<AnyType, AnyType>>(apis)) {
+for (const [name, api] of Object.entries<AnyApi>(apis)) {
   Deno.test({
     name: `${name} has the fields of Kafka's schema in every version`,
     ignore: MISSING,

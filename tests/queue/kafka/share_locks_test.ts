@@ -5,6 +5,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
 import type { GroupsHost } from "../../../lib/queue/kafka/groups/host.ts";
 import { shareHandlers } from "../../../lib/queue/kafka/share.ts";
+import { ShareSessions } from "../../../lib/queue/kafka/share_sessions.ts";
 import { changeShareGroup, describeShareGroup } from "../../../lib/queue/kafka/share_settings.ts";
 import { workMethod, type WorkRequest } from "../../../lib/queue/protocol/work.ts";
 import { WorkWorld } from "../work_groups/work_world.ts";
@@ -125,4 +126,17 @@ Deno.test("an acknowledgement that the home has missed is said again", async () 
   assertEquals(await fetch(), [0, null]);
   await world.run(31_000);
   assertEquals(await member("b").fetch(), [0, null]);
+});
+
+Deno.test("a share session counts its requests, and ends with its connection", () => {
+  const sessions = new ShareSessions(() => "worker", () => {});
+  const take = (shareSessionEpoch: number, of = PEER) => {
+    const taken = sessions.take(of, { groupId: "g", memberId: "m", shareSessionEpoch });
+    return typeof taken === "number" ? taken : taken.worker;
+  };
+  assertEquals(take(1), kafkaError.shareSessionNotFound);
+  assertEquals([take(0), take(1), take(2)], ["worker", "worker", "worker"]);
+  assertEquals(take(2), kafkaError.invalidShareSessionEpoch);
+  assertEquals(take(3, { ...PEER }), kafkaError.shareSessionNotFound);
+  assertEquals([take(-1), take(3)], ["worker", kafkaError.shareSessionNotFound]);
 });

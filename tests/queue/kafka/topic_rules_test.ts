@@ -1,15 +1,13 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
-import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { obeyTopic } from "../../../lib/queue/kafka/topic_rules.ts";
+import { batchWith } from "../batch/support.ts";
 
 const NOW_MS = 1_700_000_000_000;
 
 function batchAt(...timesMs: number[]): Uint8Array {
-  const builder = new BatchBuilder();
-  for (const timeMs of timesMs) builder.add(null, new Uint8Array(3), timeMs);
-  return builder.finish();
+  return batchWith(timesMs.map((timestampMs) => ({ value: new Uint8Array(3), timestampMs })));
 }
 
 /** What becomes of a batch for a topic that sets these. */

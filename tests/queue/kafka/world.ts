@@ -4,9 +4,6 @@ import { deferred } from "../../../lib/base/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { isValidName } from "../../../lib/base/limits.ts";
-import { silentLogger } from "../../../lib/base/logger.ts";
-import { Prng } from "../../../lib/base/prng.ts";
-import { randomIdentity } from "../../../lib/base/system_random.ts";
 import { delegatedMethod } from "../../../lib/queue/access/delegation.ts";
 import { KafkaGateway } from "../../../lib/queue/kafka/gateway.ts";
 import {
@@ -21,6 +18,7 @@ import { noteActMethod } from "../../../lib/queue/protocol/users.ts";
 import { CLUSTER, type REAL, TestBrokers } from "../broker/cluster.ts";
 import { topicOf } from "../client/topic_metadata.ts";
 import { RawKafkaClient } from "./client.ts";
+import { HOST } from "./peer.ts";
 
 export class KafkaWorld {
   /** Names of topics that clients made, in that order. */
@@ -35,8 +33,6 @@ export class KafkaWorld {
   readonly noted: string[] = [];
   /** Whether the managers answer: never, if they only take requests. */
   managers: "answer" | "refuse" | "hang" = "answer";
-  /** What users may do: `USER RIGHT TOPIC`. */
-  rights: readonly string[] = [];
   /** Replica ids of brokers to which the gateways see no connection. */
   lost: readonly string[] = [];
   /** What the managers have heard of the leader of every partition. */
@@ -67,45 +63,33 @@ export class KafkaWorld {
   }
 
   client(name: string): Promise<RawKafkaClient> {
-    return RawKafkaClient.connect(
-      this.brokers.get(name).broker.address,
-      this.brokers.surroundings.sockets,
-    );
+    const { address } = this.brokers.get(name).broker;
+    return RawKafkaClient.connect(address, this.brokers.surroundings.sockets);
+  }
+
+  /** Has `b1` alone lead a partition of a topic. */
+  async found(groupId: string, topic: string): Promise<void> {
+    const replicas = this.brokers.ids("b1");
+    this.brokers.managers.want(groupId, { topic, replicas, founders: replicas });
+    await this.brokers.led("b1", groupId);
   }
 
   private attach(name: string): void {
     const { broker } = this.brokers.get(name);
     broker.process.mux.register(
       new KafkaGateway({
+        ...HOST,
         name,
-        makesTopics: true,
         level: () => (this.onLevelAsked(), this.level),
         levelHeard: this.levelHeard.promise,
-        logDirectory: "data",
-        freeBytes: () => 1_000,
-        managersLog: () => Promise.resolve(null),
         clock: this.brokers.clock,
-        random: new Prng(1),
-        logger: silentLogger,
-        newRequestId: randomIdentity,
         managers: { request: (method, request) => this.answer(method, request) },
-        groups: {
-          request: () => Promise.reject(new Error("no group is asked for")),
-          of: () => {
-            throw new Error("no group is asked for");
-          },
-        },
-        queue: {
-          topic: () => Promise.reject(new Error("no topic is asked for")),
-          partitionRequest: () => Promise.reject(new Error("no partition is asked for")),
-        },
         clusterId: () => CLUSTER,
         topicOf: (groupId) => broker.topicOf(groupId),
         served: (topic, partition) => broker.served(topic, partition),
         hasConnection: (replicaId) =>
           !this.lost.includes(replicaId) && broker.process.peers.hasConnection(replicaId),
-        allows: (principal, right, topic) =>
-          principal.kind !== "user" || this.rights.includes(`${principal.name} ${right} ${topic}`),
+        allows: (principal) => principal.kind !== "user",
       }),
     );
   }
@@ -166,13 +150,7 @@ export class KafkaWorld {
       topics: topics.map(({ topic, groupId, epoch, replicas }) =>
         topicOf(topic, 1, 1, { groupId, epoch, replicas, ...this.reported })
       ),
-      brokers: this.registered().map(({ id, replicaId, address, rack }) => ({
-        id,
-        replicaId,
-        address,
-        rack,
-        alive: !this.dead.includes(id),
-      })),
+      brokers: this.registered().map((one) => ({ ...one, alive: !this.dead.includes(one.id) })),
       managers: [],
     };
   }

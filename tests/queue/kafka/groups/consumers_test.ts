@@ -5,6 +5,19 @@ import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
 import type { Asked } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { GroupsWorld, TOPIC_ID } from "./fixture.ts";
 
+/** A heartbeat of member `a` that says nothing new. */
+const SILENT = {
+  groupId: "g",
+  memberId: "a",
+  memberEpoch: 1,
+  instanceId: null,
+  rackId: null,
+  rebalanceTimeoutMs: -1,
+  subscribedTopicNames: null,
+  serverAssignor: null,
+  topicPartitions: null,
+};
+
 /** A consumer as Java's is one: it reports what it owns, and commits before it lets go. */
 class JavaConsumer {
   epoch = 0;
@@ -22,17 +35,13 @@ class JavaConsumer {
     const topicPartitions = [{ topicId: TOPIC_ID, partitions: [...this.owned] }];
     const isNews = memberEpoch === 0 || this.reported !== this.owned.join();
     this.reported = this.owned.join();
-    const joins = { instanceId: null, subscribedTopicNames: ["t"], serverAssignor: null };
-    const silent = { subscribedTopicNames: null, serverAssignor: null };
     const answer = await this.world.ask("ConsumerGroupHeartbeat", {
-      groupId: "g",
+      ...SILENT,
       memberId: this.memberId,
       memberEpoch,
-      rackId: null,
       rebalanceTimeoutMs: 30_000,
-      ...joins,
       ...this.more,
-      ...(memberEpoch === 0 ? {} : silent),
+      ...(memberEpoch === 0 ? { subscribedTopicNames: ["t"] } : { serverAssignor: null }),
       topicPartitions: isNews ? topicPartitions : null,
     });
     if (answer.errorCode === kafkaError.none) this.epoch = answer.memberEpoch;
@@ -49,18 +58,9 @@ class JavaConsumer {
     return this.owned;
   }
 
-  async commit(partitionIndex: number, committedOffset: number): Promise<number> {
-    const { topics } = await this.world.ask("OffsetCommit", {
-      groupId: "g",
-      memberId: this.memberId,
-      generationId: this.epoch,
-      groupInstanceId: null,
-      topics: [{
-        name: "t",
-        partitions: [{ partitionIndex, committedOffset, committedMetadata: "a remark" }],
-      }],
-    });
-    return topics[0].partitions[0].errorCode;
+  commit(partition: number, offset: number): Promise<number> {
+    const member = { groupId: "g", memberId: this.memberId, generationId: this.epoch };
+    return this.world.commit(member, partition, offset, "a remark");
   }
 }
 
@@ -125,23 +125,8 @@ Deno.test("members that divide partitions among themselves have their group to t
 
 /** Heartbeats of one member, which say only what is given; they give an error, or a count of partitions. */
 function beatsOf(world: GroupsWorld) {
-  const unchanged = {
-    instanceId: null,
-    rackId: null,
-    rebalanceTimeoutMs: -1,
-    serverAssignor: null,
-  };
-  const silent = { subscribedTopicNames: null, subscribedTopicRegex: null, topicPartitions: null };
   return async (said: Partial<Asked<"ConsumerGroupHeartbeat">>, broker: 1 | 2 = 1) => {
-    const request = {
-      groupId: "g",
-      memberId: "a",
-      memberEpoch: 1,
-      ...unchanged,
-      ...silent,
-      ...said,
-    };
-    const answer = await world.ask("ConsumerGroupHeartbeat", request, { broker });
+    const answer = await world.ask("ConsumerGroupHeartbeat", { ...SILENT, ...said }, { broker });
     if (answer.errorCode !== kafkaError.none) return { error: answer.errorCode };
     return answer.assignment?.topicPartitions.flatMap(({ partitions }) => partitions).length;
   };
@@ -168,7 +153,5 @@ Deno.test("a consumer that has lost its place does not slip in again by naming i
   const beat = beatsOf(world);
   assertEquals(await beat({ memberEpoch: 0, subscribedTopicNames: ["t"] }), 6);
   await beat({ memberEpoch: -1 });
-  assertEquals(await beat({ subscribedTopicNames: ["t"] }), {
-    error: kafkaError.unknownMemberId,
-  });
+  assertEquals(await beat({ subscribedTopicNames: ["t"] }), { error: kafkaError.unknownMemberId });
 });

@@ -10,23 +10,15 @@ import {
 } from "../../../../lib/queue/broker/group_offsets.ts";
 import { Positions } from "../../../../lib/queue/broker/positions.ts";
 import type { ServedPartition } from "../../../../lib/queue/broker/served_partition.ts";
-import type { Handlers } from "../../../../lib/queue/kafka/dispatcher.ts";
+import { Dispatcher } from "../../../../lib/queue/kafka/dispatcher.ts";
 import type { GroupsHost } from "../../../../lib/queue/kafka/groups/host.ts";
 import { groupHandlers } from "../../../../lib/queue/kafka/groups/mod.ts";
-import {
-  readRequestBody,
-  readRequestHeader,
-  readResponse,
-  writeRequest,
-  writeResponse,
-} from "../../../../lib/queue/kafka/frames.ts";
 import {
   type ApiName,
   apis,
   type Asked,
   type KafkaResponseRead,
 } from "../../../../lib/queue/kafka/messages/mod.ts";
-import { WireReader } from "../../../../lib/queue/kafka/wire.ts";
 import { PartitionMachine } from "../../../../lib/queue/partition/machine.ts";
 import {
   keepOffsetMethod,
@@ -36,6 +28,7 @@ import {
 import { topicOf } from "../../client/topic_metadata.ts";
 import { KafkaMembers } from "../../manager/kafka_group_fixture.ts";
 import { Applier } from "../../partition/support.ts";
+import { dispatch, PEER } from "../peer.ts";
 
 const PARTITIONS = 6;
 const UNLED = { groupId: "p", replicas: [], leader: null, leaderTerm: 0 };
@@ -75,8 +68,8 @@ export function newestOf(name: ApiName): number {
 export const TOPIC_ID = "0".repeat(31) + "7";
 
 export class GroupsWorld {
-  /** Handlers of two brokers, by number. */
-  readonly brokers: Readonly<Record<1 | 2, Handlers>>;
+  /** Two brokers, by number. */
+  private readonly brokers: Readonly<Record<1 | 2, Dispatcher>>;
   private readonly partitions = Array.from({ length: PARTITIONS }, partition);
   private requests = 0;
   /** What brokers take for all topics. */
@@ -89,7 +82,8 @@ export class GroupsWorld {
   isSplit = false;
 
   constructor(private readonly members: KafkaMembers) {
-    this.brokers = { 1: groupHandlers(this.host(1)), 2: groupHandlers(this.host(2)) };
+    const broker = (nodeId: number) => new Dispatcher(groupHandlers(this.host(nodeId)));
+    this.brokers = { 1: broker(1), 2: broker(2) };
   }
 
   static async start(): Promise<GroupsWorld> {
@@ -101,31 +95,23 @@ export class GroupsWorld {
   }
 
   /** Asks a broker, by default as {@link newestOf} says; fields that are left out have their defaults. */
-  async ask<Name extends Exclude<ApiName, "ApiVersions">>(
+  ask<Name extends ApiName>(
     name: Name,
     request: Partial<Asked<Name>>,
     { version = newestOf(name), broker = 1 as 1 | 2 } = {},
   ): Promise<KafkaResponseRead<Name>> {
-    const { managers } = this.members;
     const allows = (_: string, topic: string) =>
       this.forbidden === "" || ![this.forbidden, "*"].includes(topic);
-    const { signal } = new AbortController();
-    const peer = {
-      host: "127.0.0.1",
-      signal,
-      allows,
-      note: () => Promise.resolve(),
-      managers: this.forbidden === "" ? this.host(1).managers : refusing,
-      groups: this.forbidden === "" ? this.host(1).groups : refusing,
-    };
-    const handler = this.brokers[broker][name]!;
-    const header = { version, correlationId: 1, clientId: "test" };
-    const reader = new WireReader(writeRequest(name, header, request as Asked<Name>).subarray(4));
-    readRequestHeader(reader);
-    const read = readRequestBody(reader, name, version).request;
-    const answer = Promise.resolve(handler(read, { ...header, peer } as never));
-    const response = (await managers.clock.settle(answer))!;
-    return readResponse(name, header, writeResponse(name, header, response).subarray(4));
+    const managers = this.forbidden === "" ? this.host(1).managers : refusing;
+    const peer = { ...PEER, allows, managers, groups: managers };
+    const answer = dispatch(this.brokers[broker], name, version, request as Asked<Name>, peer);
+    return this.members.managers.clock.settle(answer);
+  }
+
+  /** Commits in one partition; gives the error code. */
+  async commit(member: Partial<Asked<"OffsetCommit">>, ...offset: Parameters<typeof commitOf>) {
+    const { topics } = await this.ask("OffsetCommit", { ...member, ...commitOf(...offset) });
+    return topics[0].partitions[0].errorCode;
   }
 
   async pass(delayMs: number): Promise<void> {
@@ -135,15 +121,7 @@ export class GroupsWorld {
 
   /** One member, alone in a stable generation. */
   async join(groupId: string) {
-    const request = {
-      groupId,
-      memberId: "",
-      sessionTimeoutMs: 10_000,
-      rebalanceTimeoutMs: 10_000,
-      protocolType: "consumer",
-      protocols: [{ name: "range", metadata: subscription("t") }],
-    };
-    const { memberId, generationId } = await this.ask("JoinGroup", request, { version: 3 });
+    const { memberId, generationId } = await this.ask("JoinGroup", joinOf(groupId), { version: 3 });
     const member = { groupId, memberId, generationId: generationId! };
     await this.ask("SyncGroup", { ...member, assignments: [] });
     return member;
@@ -182,10 +160,9 @@ export class GroupsWorld {
             return method.answer.decode(listOffsetsMethod.answer.encode({ offset }), method.name);
           }
           const full = { ...request, groupId: "p", epoch: 1 };
-          const run = method.name === keepOffsetMethod.name ? keepOffset : keptOffset;
-          const { answer } = method.name === keepOffsetMethod.name
-            ? keepOffsetMethod
-            : keptOffsetMethod;
+          const [run, { answer }] = method.name === keepOffsetMethod.name
+            ? [keepOffset, keepOffsetMethod]
+            : [keptOffset, keptOffsetMethod];
           const result = await run(found.kept, full as never);
           return method.answer.decode(answer.encode(result as never), method.name);
         },
@@ -197,4 +174,25 @@ export class GroupsWorld {
 /** What a consumer of one topic says when it joins. */
 export function subscription(topic: string): Uint8Array {
   return Uint8Array.of(0, 0, 0, 0, 0, 1, 0, topic.length, ...utf8(topic), 255, 255, 255, 255);
+}
+
+/** The first join of a consumer. */
+export function joinOf(groupId: string, metadata = subscription("t")): Asked<"JoinGroup"> {
+  const timeouts = { sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 10_000 };
+  const protocols = [{ name: "range", metadata }];
+  return { groupId, memberId: "", ...timeouts, protocolType: "consumer", protocols };
+}
+
+export const NO_MEMBER = { memberId: "", generationId: -1 };
+
+/** The topics of a commit in one partition. */
+export function commitOf(
+  partitionIndex: number,
+  committedOffset: number,
+  committedMetadata: string | null = null,
+  name = "t",
+  committedLeaderEpoch = 0,
+) {
+  const partition = { partitionIndex, committedOffset, committedMetadata, committedLeaderEpoch };
+  return { topics: [{ name, partitions: [partition] }] };
 }

@@ -1,29 +1,24 @@
 import { assert, assertEquals } from "@std/assert";
 import { concatBytes } from "../../../../lib/base/bytes.ts";
 import { limits } from "../../../../lib/base/limits.ts";
-import type { Asked } from "../../../../lib/queue/kafka/messages/mod.ts";
 import { KafkaMembers } from "../../manager/kafka_group_fixture.ts";
-import { GroupsWorld, subscription, TOPIC_ID } from "./fixture.ts";
+import { commitOf, GroupsWorld, joinOf, NO_MEMBER, subscription, TOPIC_ID } from "./fixture.ts";
 
-type Commit = Asked<"OffsetCommit">;
-
-/** A commit in one partition of `t`. */
-function commitOf(
-  partitionIndex: number,
-  committedOffset: number,
-  committedMetadata: string | null = null,
-  name = "t",
-): Pick<Commit, "topics"> {
-  const partition = { partitionIndex, committedOffset, committedMetadata, committedLeaderEpoch: 0 };
-  return { topics: [{ name, partitions: [partition] }] };
-}
-
-const NO_MEMBER = { memberId: "", generationId: -1 };
+const SIMPLE = { groupId: "simple", ...NO_MEMBER };
 
 async function committed(world: GroupsWorld, groupId: string, index: number) {
   const topics = [{ name: "t", partitionIndexes: [index] }];
   const { topics: [{ partitions: [one] }] } = await world.ask("OffsetFetch", { groupId, topics });
   return [one.committedOffset, one.metadata, one.errorCode];
+}
+
+/** The groups that each of the two brokers lists. */
+async function listed(world: GroupsWorld): Promise<string[][]> {
+  const lists = [
+    await world.ask("ListGroups", {}),
+    await world.ask("ListGroups", {}, { broker: 2 }),
+  ];
+  return lists.map(({ groups }) => groups.map(({ groupId }) => groupId));
 }
 
 Deno.test("every broker is the coordinator of every group", async () => {
@@ -50,13 +45,10 @@ Deno.test("a member that lost its generation keeps its identity", async () => {
   const member = await world.join("g");
   const late = { ...member, generationId: -1 };
   const codesOf = async (one: typeof member) => {
-    const { topics: [{ partitions: [commit] }] } = await world.ask("OffsetCommit", {
-      ...one,
-      ...commitOf(0, 1),
-    });
+    const commit = await world.commit(one, 0, 1);
     const beat = await world.ask("Heartbeat", one);
     const sync = await world.ask("SyncGroup", { ...one, assignments: [] });
-    return [beat.errorCode, sync.errorCode, commit.errorCode];
+    return [beat.errorCode, sync.errorCode, commit];
   };
   assertEquals(await codesOf(late), [22, 22, 22]);
   assertEquals(await codesOf({ ...late, memberId: "nobody" }), [25, 25, 25]);
@@ -66,8 +58,7 @@ Deno.test("later versions ask for several groups, and name topics by their ids",
   using world = await GroupsWorld.start();
   const newest = { version: 10 };
   const member = await world.join("g");
-  const partition = { partitionIndex: 0, committedOffset: 7, committedMetadata: null };
-  const partitions = [{ ...partition, committedLeaderEpoch: 0 }];
+  const [{ partitions }] = commitOf(0, 7).topics;
   const unknown = "f".repeat(32);
   const { topics: committed } = await world.ask("OffsetCommit", {
     ...member,
@@ -93,15 +84,12 @@ Deno.test("later versions ask for several groups, and name topics by their ids",
     ]),
   ]);
   assertEquals(found, [["g", [TOPIC_ID, 7, 0], [unknown, -1, 100]], ["all/of it"]]);
-  await world.ask("OffsetCommit", { groupId: "simple", ...NO_MEMBER, ...commitOf(0, 1) });
+  await world.commit(SIMPLE, 0, 1);
   const simple = { ...group, groupId: "simple", topics: null };
   const all = await world.ask("OffsetFetch", { groups: [simple] }, newest);
   assertEquals(all.groups[0].topics.map(({ topicId }) => topicId), [TOPIC_ID]);
-  const { coordinators } = await world.ask(
-    "FindCoordinator",
-    { coordinatorKeys: ["g", "h"], keyType: 0 },
-    { version: 4 },
-  );
+  const several = { coordinatorKeys: ["g", "h"], keyType: 0 };
+  const { coordinators } = await world.ask("FindCoordinator", several, { version: 4 });
   assertEquals(coordinators.map(({ key, errorCode }) => [key, errorCode]), [["g", 0], ["h", 0]]);
 });
 
@@ -128,12 +116,7 @@ Deno.test("a group may have any name", async () => {
   using world = await GroupsWorld.start();
   const names = ["a/b, c: é_", ".._x", "plain.name_1"];
   for (const name of names) await world.join(name);
-  const lists = [
-    await world.ask("ListGroups", {}),
-    await world.ask("ListGroups", {}, { broker: 2 }),
-  ];
-  const listed = lists.flatMap(({ groups }) => groups.map(({ groupId }) => groupId));
-  assertEquals(listed.sort(), names.toSorted());
+  assertEquals((await listed(world)).flat().sort(), names.toSorted());
   const { groups } = await world.ask("DescribeGroups", { groups: names });
   assertEquals(groups.map(({ groupState }) => groupState), ["Stable", "Stable", "Stable"]);
   const { results } = await world.ask("DeleteGroups", { groupsNames: [names[0], ""] });
@@ -142,14 +125,7 @@ Deno.test("a group may have any name", async () => {
 
 Deno.test("a client that joins without an id is given one first, from version 4 on", async () => {
   using world = await GroupsWorld.start();
-  const join = {
-    groupId: "g",
-    memberId: "",
-    sessionTimeoutMs: 10_000,
-    rebalanceTimeoutMs: 10_000,
-    protocolType: "consumer",
-    protocols: [{ name: "range", metadata: subscription("t") }],
-  };
+  const join = joinOf("g");
   const refused = await world.ask("JoinGroup", join);
   assertEquals(refused.errorCode, 79);
   const { memberId } = refused;
@@ -168,20 +144,16 @@ Deno.test("a client that joins without an id is given one first, from version 4 
 Deno.test("offsets return with what the client remarked, an empty text for nothing", async () => {
   using world = await GroupsWorld.start();
   const member = await world.join("g");
-  const commit = async (request: Partial<Commit>) => {
-    const answer = await world.ask("OffsetCommit", { ...member, ...request });
-    return answer.topics[0].partitions[0].errorCode;
-  };
   assertEquals(await committed(world, "g", 0), [-1, "", 0]);
-  assertEquals(await commit(commitOf(0, 7, "remark")), 0);
+  assertEquals(await world.commit(member, 0, 7, "remark"), 0);
   assertEquals(await committed(world, "g", 0), [7, "remark", 0]);
-  assertEquals(await commit(commitOf(0, 5)), 0);
+  assertEquals(await world.commit(member, 0, 5), 0);
   assertEquals(await committed(world, "g", 0), [5, "", 0]);
-  assertEquals(await commit(commitOf(0, 5, "x".repeat(4_097))), 12);
-  assertEquals(await commit(commitOf(0, 5, null, "nowhere")), 3);
-  assertEquals(await commit({ ...commitOf(0, 9), memberId: "another" }), 25);
-  assertEquals(await commit({ ...commitOf(0, 9), generationId: member.generationId - 1 }), 22);
-  assertEquals(await commit({ ...commitOf(0, 9), ...NO_MEMBER }), 25, "the group has a member");
+  assertEquals(await world.commit(member, 0, 5, "x".repeat(4_097)), 12);
+  assertEquals(await world.commit(member, 0, 5, null, "nowhere"), 3);
+  assertEquals(await world.commit({ ...member, memberId: "another" }, 0, 9), 25);
+  assertEquals(await world.commit({ ...member, generationId: member.generationId - 1 }, 0, 9), 22);
+  assertEquals(await world.commit({ ...member, ...NO_MEMBER }, 0, 9), 25, "the group has a member");
 });
 
 Deno.test("hundreds of partitions without a leader do not hold up a member for longer than its session", async () => {
@@ -193,10 +165,8 @@ Deno.test("hundreds of partitions without a leader do not hold up a member for l
   const partitions = numbers.flatMap((number) => commitOf(number, 7).topics[0].partitions);
   const { clock } = members.managers;
   const beganMs = clock.monotonicMs();
-  const commit = await world.ask("OffsetCommit", {
-    ...member,
-    topics: [{ name: "t", partitions }],
-  });
+  const request = { ...member, topics: [{ name: "t", partitions }] };
+  const commit = await world.ask("OffsetCommit", request);
   const committedMs = clock.monotonicMs();
   const topics = [{ name: "t", partitionIndexes: numbers }];
   const fetched = await world.ask("OffsetFetch", { groupId: "g", topics });
@@ -212,32 +182,28 @@ Deno.test("hundreds of partitions without a leader do not hold up a member for l
 Deno.test("what a new generation has read is moved by no older one", async () => {
   using world = await GroupsWorld.start();
   const old = await world.join("g");
-  await world.ask("OffsetCommit", { ...old, ...commitOf(1, 3) });
-  assertEquals(
-    (await world.ask("LeaveGroup", old, { version: 2 })).errorCode,
-    0,
-  );
+  await world.commit(old, 1, 3);
+  assertEquals((await world.ask("LeaveGroup", old, { version: 2 })).errorCode, 0);
   const next = await world.join("g");
   assert(next.generationId > old.generationId);
   assertEquals(await committed(world, "g", 1), [3, "", 0]);
-  const late = await world.ask("OffsetCommit", { ...old, ...commitOf(1, 99) });
-  assertEquals(late.topics[0].partitions[0].errorCode, 25);
+  assertEquals(await world.commit(old, 1, 99), 25);
   assertEquals(await committed(world, "g", 1), [3, "", 0]);
 });
 
 Deno.test("a consumer without a group's protocol commits and reads all that it has", async () => {
   using world = await GroupsWorld.start();
-  await world.ask("OffsetCommit", { groupId: "simple", ...NO_MEMBER, ...commitOf(2, 11) });
-  await world.ask("OffsetCommit", { groupId: "simple", ...NO_MEMBER, ...commitOf(4, 12) });
-  await world.ask("OffsetCommit", { groupId: "simple", ...NO_MEMBER, ...commitOf(2, 10) });
+  await world.commit(SIMPLE, 2, 11);
+  await world.commit(SIMPLE, 4, 12);
+  await world.commit(SIMPLE, 2, 10);
   const { topics } = await world.ask("OffsetFetch", { groupId: "simple", topics: null });
   assertEquals(topics.length, 1);
   const found = topics[0].partitions.map((one) => [one.partitionIndex, one.committedOffset]);
   assertEquals(found, [[2, 10], [4, 12]]);
   assertEquals((await world.ask("OffsetFetch", { groupId: "unknown", topics: null })).topics, []);
   // As kafkajs resets a group: to the beginning, and to where its consumers begin without one.
-  await world.ask("OffsetCommit", { groupId: "simple", ...NO_MEMBER, ...commitOf(2, -2) });
-  await world.ask("OffsetCommit", { groupId: "simple", ...NO_MEMBER, ...commitOf(4, -1) });
+  await world.commit(SIMPLE, 2, -2);
+  await world.commit(SIMPLE, 4, -1);
   assertEquals(await committed(world, "simple", 2), [0, "", 0]);
   assertEquals(await committed(world, "simple", 4), [-1, "", 0]);
 });
@@ -246,13 +212,9 @@ Deno.test("groups are listed once, described, emptied of offsets and deleted", a
   using world = await GroupsWorld.start();
   const member = await world.join("busy");
   for (const groupId of ["a", "b", "c", "d", "e"]) {
-    await world.ask("OffsetCommit", { groupId, ...NO_MEMBER, ...commitOf(0, 1) });
+    await world.commit({ groupId, ...NO_MEMBER }, 0, 1);
   }
-  const lists = [
-    await world.ask("ListGroups", {}),
-    await world.ask("ListGroups", {}, { broker: 2 }),
-  ];
-  const names = lists.map(({ groups }) => groups.map(({ groupId }) => groupId));
+  const names = await listed(world);
   assert(names.every((share) => share.length > 0));
   assertEquals(names.flat().sort(), ["a", "b", "busy", "c", "d", "e"]);
   const { groups } = await world.ask("DescribeGroups", { groups: ["busy", "a", "none"] });
@@ -279,33 +241,18 @@ Deno.test("attack: one request has a group described thousands of times", async 
   assertEquals(groups.map(({ members }) => members.map((one) => one.memberId)), [[memberId]]);
   const invented = Array.from({ length: limits.groups + 1 }, (_, at) => `g${at}`);
   const { groups: refused } = await world.ask("DescribeGroups", { groups: invented });
-  assertEquals(
-    [refused.length, refused[0].errorCode],
-    [invented.length, 15],
-    "more than there are",
-  );
+  assertEquals(refused.length, invented.length);
+  assertEquals(refused[0].errorCode, 15, "more than there are");
 });
 
 Deno.test("a client without the right to consume a topic has no part in its groups", async () => {
   using world = await GroupsWorld.start();
-  await world.ask("OffsetCommit", { groupId: "g", ...NO_MEMBER, ...commitOf(0, 5) });
+  await world.commit({ groupId: "g", ...NO_MEMBER }, 0, 5);
   world.forbidden = "t";
-  const join = {
-    groupId: "g",
-    memberId: "",
-    sessionTimeoutMs: 10_000,
-    protocolType: "consumer",
-    protocols: [{ name: "range", metadata: subscription("t") }],
-  };
-  assertEquals((await world.ask("JoinGroup", join)).errorCode, 30);
+  assertEquals((await world.ask("JoinGroup", joinOf("g"))).errorCode, 30);
   assertEquals(await committed(world, "g", 0), [-1, "", 29]);
   assertEquals((await world.ask("OffsetFetch", { groupId: "g", topics: null })).topics, []);
-  const commit = await world.ask("OffsetCommit", {
-    groupId: "g",
-    ...NO_MEMBER,
-    ...commitOf(0, 6),
-  });
-  assertEquals(commit.topics[0].partitions[0].errorCode, 29);
+  assertEquals(await world.commit({ groupId: "g", ...NO_MEMBER }, 0, 6), 29);
   const { results } = await world.ask("DeleteGroups", { groupsNames: ["g"] });
   assertEquals(results[0].errorCode, 30);
   world.forbidden = "";
@@ -318,19 +265,13 @@ Deno.test("attack: a client without the right speaks for members of a group", as
   const { groupId, memberId, generationId } = member;
   world.forbidden = "t";
   const leaving = { groupId, members: [{ memberId, groupInstanceId: null }] };
-  const join = {
-    groupId,
-    sessionTimeoutMs: 10_000,
-    rebalanceTimeoutMs: 10_000,
-    protocolType: "consumer",
-    protocols: [{ name: "range", metadata: new Uint8Array(0) }],
-  };
+  const join = joinOf(groupId, new Uint8Array(0));
   const answers = [
     await world.ask("LeaveGroup", leaving),
     await world.ask("Heartbeat", member),
     await world.ask("SyncGroup", { ...member, assignments: [] }),
     await world.ask("JoinGroup", { ...join, memberId }),
-    await world.ask("JoinGroup", { ...join, memberId: "" }, { version: 3 }),
+    await world.ask("JoinGroup", join, { version: 3 }),
   ];
   assertEquals(answers.map(({ errorCode }) => errorCode), Array(5).fill(30));
   world.forbidden = "";
@@ -345,11 +286,7 @@ Deno.test("attack: commits without the right keep a dead member in its group", a
   world.forbidden = "t";
   for (const _ of ["one", "two", "three"]) {
     await members.managers.pass(4_000);
-    const { topics } = await world.ask("OffsetCommit", {
-      ...member,
-      ...commitOf(0, 1, null, "u"),
-    });
-    assertEquals(topics[0].partitions[0].errorCode === 0, false);
+    assert(await world.commit(member, 0, 1, null, "u") !== 0);
   }
   world.forbidden = "";
   assertEquals((await world.ask("Heartbeat", member)).errorCode, 25, "it was expelled");
@@ -361,8 +298,7 @@ Deno.test("attack: requests of a group that the leading manager would search for
   const protocols = Array.from({ length: 65 }, (_, at) => {
     return { name: `p${at}`, metadata: subscription("t") };
   });
-  const join = { groupId: "new", memberId: "", sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 1 };
-  const joining = { ...join, protocolType: "consumer", protocols };
+  const joining = { ...joinOf("new"), protocols };
   assertEquals((await world.ask("JoinGroup", joining, { version: 3 })).errorCode, 23);
   const members = Array.from({ length: 513 }, () => ({ memberId, groupInstanceId: null }));
   const left = await world.ask("LeaveGroup", { groupId: "g", members });
@@ -372,12 +308,9 @@ Deno.test("attack: requests of a group that the leading manager would search for
 Deno.test("attack: a member that subscribes to a million topics keeps a broker busy", async () => {
   using world = await GroupsWorld.start();
   world.forbidden = "t";
-  const join = { groupId: "g", memberId: "", sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 1 };
   const codes = [0, limits.kafkaGroupBytes].map(async (bytes) => {
     const metadata = concatBytes([subscription("t"), new Uint8Array(bytes)]);
-    const protocols = [{ name: "range", metadata }];
-    const request = { ...join, protocolType: "consumer", protocols };
-    return (await world.ask("JoinGroup", request, { version: 3 })).errorCode;
+    return (await world.ask("JoinGroup", joinOf("g", metadata), { version: 3 })).errorCode;
   });
   assertEquals(await Promise.all(codes), [30, 81], "the topics of the second one are not read");
 });
