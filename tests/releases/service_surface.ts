@@ -51,17 +51,11 @@ async function parametersOf(route: Route): Promise<string[]> {
 export async function httpLines(source: string): Promise<string[]> {
   const folders = ["lib/queue/http", "lib/http"].map((path) => join(source, path));
   const folder = folders.find((path) => existsSync(path))!;
-  const load = (name: string) => import(`${toFileUrl(join(folder, `${name}.ts`))}`);
-  const [topics, { Producing }, { Consuming }, cluster, observation] = await Promise.all(
-    ["topics", "producing", "consuming", "cluster", "observation"].map(load),
-  );
-  const routes: Route[] = [
-    ...topics.topicRoutes(anything),
-    ...new Producing(anything).routes(),
-    ...new Consuming(anything).routes(),
-    ...cluster.clusterRoutes(anything),
-    ...observation.observationRoutes(anything, anything, anything),
-  ];
+  const { HttpApi } = await import(`${toFileUrl(join(folder, "api.ts"))}`);
+  const api = new HttpApi({ queue: anything, observation: anything, admission: anything });
+  // By path, then by method; some releases have a router in the API.
+  const byPath: Map<string, Map<string, Route>> = (api.router ?? api).routes;
+  const routes = [...byPath.values()].flatMap((methods) => [...methods.values()]);
   const lines = routes.map(async (route) => {
     const line = `http ${route.method} ${route.path}`;
     return [line, ...(await parametersOf(route)).map((name) => `${line} ${name}`)];
