@@ -5,7 +5,7 @@ import { BankMachine } from "../../apps/bank/machine.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { Index } from "../../consensus/raft/types.ts";
 import type { Noted } from "./command_watch.ts";
-import type { Reference, WorkloadSpec } from "./workload_spec.ts";
+import type { Reference, WorkloadSpec } from "./workload.ts";
 
 /** Accounts in every group. */
 const ACCOUNTS = ["alice", "bob", "carol", "dave"];

@@ -1,6 +1,6 @@
 /** A simulated cluster: machines, groups, the network between them, and their invariants. */
 
-import type { Index, Membership } from "../../consensus/raft/types.ts";
+import type { Index, MembershipTarget, ReplicaId } from "../../consensus/raft/types.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -14,6 +14,7 @@ import type { SimProcess } from "./process.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { HostedSystem, Reach } from "./system.ts";
 import { World } from "./world.ts";
+import { NO_MEMBERS } from "../../consensus/raft/membership.ts";
 
 export class Cluster extends World<SimNode> implements Surroundings, Reach {
   readonly network: SimNetwork;
@@ -41,8 +42,9 @@ export class Cluster extends World<SimNode> implements Surroundings, Reach {
 
   /** Starts every node with all of them as the first members of every group. */
   bootstrap(): void {
-    const bootstrap = this.membershipOf(this.nodes);
-    for (const node of this.nodes) node.start(bootstrap);
+    const { nodes } = this;
+    const first = { ...NO_MEMBERS, ...membersOf(nodes, nodes.map(({ id }) => id)) };
+    for (const node of nodes) node.start(first);
   }
 
   /** Starts a node again, under a new identity if its logs cannot be trusted any more. */
@@ -59,16 +61,6 @@ export class Cluster extends World<SimNode> implements Surroundings, Reach {
   override ended(node: SimNode, error: unknown): void {
     // What the process wrote stays in the system; its handles end after the present event.
     this.scheduler.after(0, `exit ${node.name}`, () => super.ended(node, error));
-  }
-
-  membershipOf(nodes: readonly SimNode[]): Membership {
-    return {
-      voters: nodes.map(({ id }) => id).sort(),
-      outgoing: [],
-      learners: [],
-      learnersNext: [],
-      nodes: Object.fromEntries(nodes.map(({ id, name, address }) => [id, { name, address }])),
-    };
   }
 
   /** The running replica that leads a group in the highest term. */
@@ -101,7 +93,7 @@ export class Cluster extends World<SimNode> implements Surroundings, Reach {
   /** Compares what the running replicas hold with each other and with their logs. */
   auditReplicas(): void {
     this.groups.forEach(({ name, oracle }, group) => {
-      const members = this.membersOf(group);
+      const members = this.votersOf(group);
       // A wrong state of a replica that was removed harms no one, and is never caught.
       const audited = this.nodes.filter((node) =>
         members.includes(node) || !node.hasDiverged(name)
@@ -117,7 +109,7 @@ export class Cluster extends World<SimNode> implements Surroundings, Reach {
   }
 
   /** Nodes that the group's leader has as voters. */
-  private membersOf(group: number): readonly SimNode[] {
+  votersOf(group: number): readonly SimNode[] {
     const voters = this.leader(group)?.raft.membership.voters ?? [];
     return this.nodes.filter(({ id }) => voters.includes(id));
   }
@@ -128,7 +120,7 @@ export class Cluster extends World<SimNode> implements Surroundings, Reach {
    */
   settleStates(): boolean {
     return this.groups.every(({ name }, group) => {
-      const members = this.membersOf(group).filter((node) => node.replica(group));
+      const members = this.votersOf(group).filter((node) => node.replica(group));
       const wrong = members.filter((node) => node.hasDiverged(name));
       const right = members.find((node) => !node.hasDiverged(name));
       if (wrong.length === 0 || right === undefined) return true;
@@ -216,4 +208,18 @@ export class Cluster extends World<SimNode> implements Surroundings, Reach {
       });
     }
   }
+}
+
+/** A membership of these voters and learners, with their names and addresses out of `known`. */
+export function membersOf(
+  known: readonly Pick<SimNode, "id" | "name" | "address">[],
+  voters: readonly ReplicaId[],
+  learners: readonly ReplicaId[] = [],
+): MembershipTarget {
+  const nodes = known.filter(({ id }) => voters.includes(id) || learners.includes(id));
+  return {
+    voters: voters.toSorted(),
+    learners: learners.toSorted(),
+    nodes: Object.fromEntries(nodes.map(({ id, name, address }) => [id, { name, address }])),
+  };
 }

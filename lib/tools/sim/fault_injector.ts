@@ -2,15 +2,8 @@
 
 import { unreachable } from "../../base/assert.ts";
 import { Counts } from "./counts.ts";
-import type {
-  Aim,
-  FaultOf,
-  LinkFaultFields,
-  MachineFaultFields,
-  SharedFault,
-  Timed,
-} from "./faults.ts";
-import type { LinkFaults } from "./link_faults.ts";
+import type { Aim, Fault, SharedFault, Timed } from "./faults.ts";
+import type { LinkFaults } from "./links.ts";
 import type { SimMachine } from "./sim_machine.ts";
 import type { World } from "./world.ts";
 
@@ -72,34 +65,14 @@ export abstract class FaultInjector<Own extends Timed, Machine extends SimMachin
       return true;
     }
     const machine = this.machineOf(fault);
-    return machine.running && this.onMachine(machine, fault);
-  }
-
-  private onLinks(fault: FaultOf<LinkFaultFields>): boolean {
-    const { links } = this;
-    const names = this.names();
-    const named = fault.links.map(([from, to]) => [names[from], names[to]] as const);
-    for (const link of named) {
-      if (fault.kind === "clog") links.clog(...link, fault.extraMs);
-      else links.cut(...link);
-    }
-    this.later(fault.forMs, () => {
-      for (const link of named) {
-        if (fault.kind === "clog") links.clog(...link, 0);
-        else links.mend(...link);
-      }
-    });
-    return named.length > 0;
-  }
-
-  private onMachine(machine: Machine, fault: FaultOf<MachineFaultFields>): boolean {
+    if (!machine.running) return false;
     const { process, disk } = machine;
     switch (fault.kind) {
       case "crash":
       case "power": {
         const crash = () =>
           this.world.crash(machine, fault.kind === "power" ? "power" : "kill", fault.forMs);
-        if (fault.promised) machine.afterPromise(crash);
+        if (fault.promised) machine.onPromise = crash;
         else crash();
         return true;
       }
@@ -140,11 +113,25 @@ export abstract class FaultInjector<Own extends Timed, Machine extends SimMachin
     }
   }
 
+  private onLinks(fault: Fault<"partition" | "clog">): boolean {
+    const { links } = this;
+    const names = this.names();
+    const named = fault.links.map(([from, to]) => [names[from], names[to]] as const);
+    for (const link of named) {
+      if (fault.kind === "clog") links.clog(...link, fault.extraMs);
+      else links.cut(...link);
+    }
+    this.later(fault.forMs, () => {
+      for (const link of named) {
+        if (fault.kind === "clog") links.clog(...link, 0);
+        else links.mend(...link);
+      }
+    });
+    return named.length > 0;
+  }
+
   /** Stops and continues a process, whichever runs on the machine, until the time is over. */
-  private starve(
-    machine: Machine,
-    { forMs, onMs, offMs }: Extract<SharedFault, { kind: "starve" }>,
-  ): void {
+  private starve(machine: Machine, { forMs, onMs, offMs }: Fault<"starve">): void {
     const { scheduler } = this.world;
     const untilMs = scheduler.nowMs + forMs;
     const stop = () => {

@@ -9,16 +9,11 @@
 
 import { Prng } from "../../base/prng.ts";
 import {
-  DIVERGE_SALT,
+  type DrawnKind,
   type FaultKind,
-  LEVEL_SALT,
-  MANUAL_SALT,
   ONE_BY_ONE,
-  READS_SALT,
-  type ScheduledApart,
   type SimOptions,
-  STARVE_SALT,
-  VICTIMS_SALT,
+  sourceOf,
   type WorldOptions,
 } from "./options.ts";
 
@@ -42,7 +37,8 @@ export interface Aim {
   readonly leaderOf?: number | null;
 }
 
-export interface MachineFaultFields {
+/** What all systems have. */
+export interface SharedFields {
   /**
    * A process ends by SIGKILL and starts again. `promised`: not now but just after it next sent a vote
    * or an acknowledgement, when whatever it should have synced before is missing most; or just after
@@ -62,17 +58,10 @@ export interface MachineFaultFields {
   misdirected_write: { node: number; how: "lost" | "elsewhere" };
   /** The node loses its disk and returns under a new identity. */
   wipe: { node: number; forMs: number };
-}
-
-export interface LinkFaultFields {
   /** Directed links that carry nothing. */
   partition: { forMs: number; links: Link[]; shape: Shape };
   /** Directed links that deliver late. */
   clog: { forMs: number; links: Link[]; extraMs: number };
-}
-
-/** What all systems have. */
-export interface SharedFields extends MachineFaultFields, LinkFaultFields {
   /** Processors that are short: processes run for `onMs` and stop for `offMs`, in turns. */
   starve: { nodes: number[]; forMs: number; onMs: number; offMs: number };
 }
@@ -125,7 +114,7 @@ export function mayLoseOne(nodes: number): boolean {
 export function scheduleOf(seed: number, options: SimOptions): Fault[] {
   const random = new Prng(seed ^ 0x5eed);
   const victim = random.below(options.nodes);
-  const kinds = ONE_BY_ONE.filter((kind): kind is Drawn => options.kinds.includes(kind))
+  const kinds = ONE_BY_ONE.filter((kind) => options.kinds.includes(kind))
     .filter((kind) => mayLoseOne(options.nodes) || !DAMAGING.includes(kind));
   const victims = victimsOf(seed, victim, options);
   const faults: Fault[] = [
@@ -157,13 +146,9 @@ export function withDrawn<Made extends Timed>(
 }
 
 /** Gives the node that the next damage hits. */
-function victimsOf(
-  seed: number,
-  first: number,
-  { nodes, victims }: Pick<SimOptions, "nodes" | "victims">,
-): () => number {
+function victimsOf(seed: number, first: number, { nodes, victims }: SimOptions): () => number {
   if (victims === 1) return () => first;
-  const random = new Prng(seed ^ VICTIMS_SALT);
+  const random = sourceOf(seed, "victims");
   const second = (first + random.between(1, nodes - 1)) % nodes;
   return () => random.chance(0.5) ? first : second;
 }
@@ -171,7 +156,7 @@ function victimsOf(
 /** The servers of a store are restarted one after the other with another setting of its reads. */
 function rollingRestarts(seed: number, options: SimOptions): Fault[] {
   if (!options.kinds.includes("reads") || options.faultEveryMs === null) return [];
-  const random = new Prng(seed ^ READS_SALT);
+  const random = sourceOf(seed, "reads");
   const { nodes, faultsMs, electionTimeoutMs } = options;
   const faults: Fault[] = [];
   let { leases } = options;
@@ -192,7 +177,7 @@ export function starvations(
   options: WorldOptions & { readonly nodes: number; readonly kinds: readonly string[] },
 ): Fault<"starve">[] {
   if (!options.kinds.includes("starve") || options.faultEveryMs === null) return [];
-  const random = new Prng(seed ^ STARVE_SALT);
+  const random = sourceOf(seed, "starve");
   const { electionTimeoutMs, faultsMs, nodes } = options;
   const all = [...Array(nodes).keys()];
   return Array.from({ length: random.between(1, 3) }, () => ({
@@ -209,7 +194,7 @@ export function starvations(
 function manualFaults(seed: number, options: SimOptions, node: number): Fault[] {
   const { electionTimeoutMs, faultsMs, groups, nodes } = options;
   if (options.faultEveryMs === null || !mayLoseOne(nodes)) return [];
-  const random = new Prng(seed ^ MANUAL_SALT);
+  const random = sourceOf(seed, "manual");
   const faults: Fault[] = [];
   for (const kind of ["delete_group", "put_back"] as const) {
     for (let count = random.between(1, 2); count > 0; count -= 1) {
@@ -232,7 +217,7 @@ function manualFaults(seed: number, options: SimOptions, node: number): Fault[] 
 function divergences(seed: number, options: SimOptions, node: number): Fault[] {
   const { faultEveryMs, faultsMs, groups, kinds, nodes } = options;
   if (!kinds.includes("diverge") || faultEveryMs === null || !mayLoseOne(nodes)) return [];
-  const random = new Prng(seed ^ DIVERGE_SALT);
+  const random = sourceOf(seed, "diverge");
   return Array.from({ length: random.between(1, 3) }, () => {
     const atMs = Math.floor(random.next() * faultsMs);
     return { kind: "diverge", atMs, node, group: random.below(groups) };
@@ -240,12 +225,10 @@ function divergences(seed: number, options: SimOptions, node: number): Fault[] {
 }
 
 /** Each group, or each broker, at a time of its own. */
-function raises(
-  seed: number,
-  { raisesLevel, system, groups, nodes, faultsMs }: SimOptions,
-): Fault[] {
+function raises(seed: number, options: SimOptions): Fault[] {
+  const { raisesLevel, system, groups, nodes, faultsMs } = options;
   if (!raisesLevel) return [];
-  const random = new Prng(seed ^ LEVEL_SALT);
+  const random = sourceOf(seed, "level");
   const count = system === "queue" ? nodes : groups;
   return Array.from({ length: count }, (_, at) => {
     const atMs = random.below(faultsMs);
@@ -281,8 +264,6 @@ function replacedMajority(random: Prng, victim: number, nodes: number): Fault[] 
   ];
 }
 
-type Drawn = Exclude<FaultKind, ScheduledApart>;
-
 const DAMAGING: readonly FaultKind[] = [
   "sync_error",
   "read_error",
@@ -295,7 +276,7 @@ const DAMAGING: readonly FaultKind[] = [
 /** Draws what a fault of a kind does; damaging ones hit the `victim`. */
 export function drawFault(
   random: Prng,
-  kind: Drawn,
+  kind: DrawnKind,
   atMs: number,
   victim: number,
   { nodes, groups, electionTimeoutMs, victims }: Sizes,
@@ -361,8 +342,7 @@ export function linksOf(random: Prng, shape: Shape, nodes: number): Link[] {
   const links = everyLink(nodes);
   const order = random.shuffled([...Array(nodes).keys()]);
   /** Position of a node in a random order: which side it is on. */
-  const rank = new Map(order.map((node, position) => [node, position]));
-  const position = (node: number) => rank.get(node) as number;
+  const position = (node: number) => order.indexOf(node);
   const border = random.between(1, Math.max(1, nodes - 1));
   const side = (node: number) => position(node) < border;
   switch (shape) {
@@ -371,12 +351,8 @@ export function linksOf(random: Prng, shape: Shape, nodes: number): Link[] {
     case "one_way":
       return links.filter(([from, to]) => side(from) && !side(to));
     case "bridge": {
-      const middle = order[0];
-      const half = Math.ceil(nodes / 2);
-      const left = (node: number) => position(node) <= half;
-      return links.filter(([from, to]) =>
-        from !== middle && to !== middle && left(from) !== left(to)
-      );
+      const left = (node: number) => position(node) <= Math.ceil(nodes / 2);
+      return links.filter((link) => !link.includes(order[0]) && left(link[0]) !== left(link[1]));
     }
     case "ring":
       return links.filter(([from, to]) => {
@@ -384,7 +360,7 @@ export function linksOf(random: Prng, shape: Shape, nodes: number): Link[] {
         return distance !== 1 && distance !== nodes - 1;
       });
     case "isolate":
-      return links.filter(([from, to]) => from === order[0] || to === order[0]);
+      return links.filter((link) => link.includes(order[0]));
     case "deaf":
       return links.filter(([, to]) => to === order[0]);
     case "mute":

@@ -19,7 +19,7 @@ import { TlaTrace, type TlaWriter } from "./tla_trace.ts";
 export class GroupSimulation extends Simulation<SimOptions, Fault> {
   readonly cluster: Cluster;
   readonly operator: Operator;
-  private readonly injector: Injector;
+  readonly injector: Injector;
   private readonly system: System;
   private readonly clients: SimClient[];
 
@@ -55,11 +55,8 @@ export class GroupSimulation extends Simulation<SimOptions, Fault> {
     await this.demand("every group has its members", () => this.operator.settled);
     await this.proveProgress();
     await this.demand("every replica is level", () => this.level() && this.cluster.settleStates());
-    this.audit();
-  }
-
-  override get faultsFired(): Record<string, number> {
-    return this.injector.report();
+    this.cluster.auditReplicas();
+    for (const group of this.cluster.groups.keys()) this.system.audit(group);
   }
 
   override get operations(): Operations {
@@ -73,25 +70,21 @@ export class GroupSimulation extends Simulation<SimOptions, Fault> {
   /** One more change and one more look at it in each group, in turn. */
   private async proveProgress(): Promise<void> {
     const [client] = this.clients;
-    for (let group = 0; group < this.options.groups; group += 1) {
+    for (const group of this.cluster.groups.keys()) {
       await this.wait(`group ${group + 1} takes a change and shows it`, client.prove(group));
     }
   }
 
   /** Whether all replicas of each group's voters have applied everything. */
   private level(): boolean {
-    return this.cluster.groups.every(({ oracle }, group) => {
-      const members = this.cluster.leader(group)?.raft.membership.voters ?? [];
+    const { cluster } = this;
+    return cluster.groups.every(({ oracle }, group) => {
+      const members = cluster.leader(group)?.raft.membership.voters ?? [];
       return members.length > 0 &&
-        this.cluster.nodes.every((node) =>
-          !members.includes(node.id) || node.replica(group)?.appliedIndex === oracle.highest
+        cluster.votersOf(group).every((node) =>
+          node.replica(group)?.appliedIndex === oracle.highest
         );
     });
-  }
-
-  private audit(): void {
-    this.cluster.auditReplicas();
-    this.cluster.groups.forEach((_, group) => this.system.audit(group));
   }
 }
 

@@ -21,7 +21,7 @@ export class Injector extends FaultInjector<Fault, SimNode> {
   protected override inject(fault: Fault): boolean {
     switch (fault.kind) {
       case "reads": {
-        const node = this.cluster.nodes[fault.node];
+        const node = this.machineOf(fault);
         node.leases = fault.leases;
         if (node.running) this.cluster.crash(node, "kill", fault.forMs);
         return true;
@@ -36,20 +36,20 @@ export class Injector extends FaultInjector<Fault, SimNode> {
         this.operator.raise(fault.group);
         return true;
       case "heard_level":
-        this.cluster.nodes[fault.node].wantedLevel = HIGHEST_LEVEL;
+        this.machineOf(fault).wantedLevel = HIGHEST_LEVEL;
         return true;
       case "diverge":
-        this.cluster.nodes[fault.node].diverge(fault.group);
+        this.machineOf(fault).diverge(fault.group);
         return true;
       case "reset":
         return this.reset(this.machineOf(fault), fault.forMs);
       case "unadopted": {
-        const node = this.cluster.nodes[fault.node];
+        const node = this.machineOf(fault);
         node.onReceived = () => this.cluster.crash(node, "kill", fault.forMs);
         return true;
       }
       case "quarantine":
-        return this.cluster.nodes[fault.node].rotted(fault.group, fault.unheard);
+        return this.machineOf(fault).rotted(fault.group, fault.unheard);
       case "delete_group":
         return this.deleteGroup(this.machineOf(fault), fault);
       case "put_back":

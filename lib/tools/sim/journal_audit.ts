@@ -35,22 +35,18 @@ export function lostByWrite(
     .find((part) => !isDurable(disk, root, part));
   if (lost === undefined) return null;
   const { directory, segment, position: at, length } = lost;
-  const place = `bytes ${at} to ${at + length} of segment ${segment} in ${
+  const place = `bytes ${at} to ${at + length} of segment ${segment}`;
+  return `${path} is overwritten, which alone made ${place} in ${
     groupDirectory(directory)
-  }`;
-  return `${path} is overwritten, which alone made ${place} durable`;
+  } durable`;
 }
 
-function* batchesIn(bytes: Uint8Array, seed: number) {
+function* partsIn(bytes: Uint8Array, seed: number): Generator<journal.Part> {
   for (let position = journal.PAGE_BYTES; position < bytes.length;) {
     const batch = journal.readBatch(bytes.subarray(position), position, seed);
-    if (batch !== null) yield batch;
+    if (batch !== null) yield* batch.parts;
     position = batch?.end ?? position + journal.PAGE_BYTES;
   }
-}
-
-function partsIn(bytes: Uint8Array, seed: number): journal.Part[] {
-  return [...batchesIn(bytes, seed)].flatMap(({ parts }) => parts);
 }
 
 /** Whether a part lies on the medium, or its segment needs it no more. */

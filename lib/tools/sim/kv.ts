@@ -12,7 +12,7 @@ import { startExpirer } from "../../apps/kv/expirer.ts";
 import { KvMachine } from "../../apps/kv/machine.ts";
 import type { Index } from "../../consensus/raft/types.ts";
 import type { Noted } from "./command_watch.ts";
-import type { Reference, WorkloadSpec } from "./workload_spec.ts";
+import type { Reference, WorkloadSpec } from "./workload.ts";
 
 type Read = Extract<Question, { op: "get" | "list" | "revision" }>;
 

@@ -20,7 +20,7 @@ import type { Prng } from "../../base/prng.ts";
 import type { PeerHandler, PeerTransport } from "../../consensus/net/transport.ts";
 import type { ReplicaId } from "../../consensus/raft/types.ts";
 import { carriedText } from "./frame_text.ts";
-import { LinkFaults, linkOf } from "./link_faults.ts";
+import { LinkFaults, linkOf } from "./links.ts";
 import type { SimProcess } from "./process.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -57,9 +57,6 @@ export interface Carried {
   readonly arrivesMs: number | null;
   readonly fault: string | null;
 }
-
-/** Answers requests of clients; rejects with a `TrilogError` to refuse. */
-export type RequestHandler = (method: string, params: Packable) => Promise<Packable>;
 
 /** Longest time until a process redials a peer that it has no connection to. */
 const REDIAL_MS = 200;
@@ -108,7 +105,6 @@ export class SimNetwork extends LinkFaults {
     return endpoint;
   }
 
-  /** Ends every cut and every clog. */
   override heal(): void {
     super.heal();
     for (const endpoint of this.endpoints) this.redialSoon(endpoint);
@@ -138,14 +134,13 @@ export class SimNetwork extends LinkFaults {
     const bytes = packBriefly([method, params]);
     return new Promise((resolve, reject) => {
       const server = this.listening.get(address);
-      const finish = (settle: () => void) => {
+      const finish = () => {
         timer.cancel();
         server?.calls.delete(closed);
-        settle();
       };
       const fail = (code: "unavailable" | "connection_closed" | "deadline_exceeded") => {
-        const state = code.replace("_", " ");
-        finish(() => reject(new TrilogError(code, `Cannot call ${address}: ${state}`)));
+        finish();
+        reject(new TrilogError(code, `Cannot call ${address}: ${code.replace("_", " ")}`));
       };
       const closed = () => client.after(this.delayMs(), "closed", () => fail("connection_closed"));
       const timer = client.after(deadlineMs, "deadline", () => fail("deadline_exceeded"));
@@ -157,7 +152,10 @@ export class SimNetwork extends LinkFaults {
       this.carry(client, server.process, bytes, "request", () => {
         server.answer(unpack(copyBriefly(bytes))).then((reply) => {
           this.carry(server.process, client, reply, "reply", () => {
-            finish(() => settleReply(unpack(reply), resolve, reject));
+            finish();
+            const [ok, value] = unpack(reply) as [boolean, Packable];
+            if (ok) resolve(value);
+            else reject(errorFromWire(value as unknown as WireError));
           });
         });
       });
@@ -216,11 +214,8 @@ export class SimNetwork extends LinkFaults {
 
   /** @internal Lets an endpoint dial the peers that it has no connection to, after a moment. */
   redialSoon(endpoint: SimEndpoint): void {
-    endpoint.process.after(
-      1 + this.random.next() * REDIAL_MS,
-      "dial",
-      () => endpoint.dial(this.listening),
-    );
+    const delayMs = 1 + this.random.next() * REDIAL_MS;
+    endpoint.process.after(delayMs, "dial", () => endpoint.dial(this.listening));
   }
 
   private close(endpoint: SimEndpoint): void {
@@ -256,9 +251,12 @@ export class SimEndpoint implements PeerTransport {
   readonly calls = new Set<() => void>();
   /** Group whose frames are lost when they leave; null: none is. */
   muted: string | null = null;
+  /** Answers clients, and rejects with a `TrilogError` to refuse. */
+  onRequest: (method: string, params: Packable) => Promise<Packable> = (method) => {
+    throw new TrilogError("unavailable", `Cannot answer ${method}: not ready`);
+  };
 
   private handler: PeerHandler | null = null;
-  private requestHandler: RequestHandler | null = null;
   private readonly connections = new Map<ReplicaId, Connection>();
 
   constructor(
@@ -270,11 +268,6 @@ export class SimEndpoint implements PeerTransport {
 
   setHandler(handler: PeerHandler): void {
     this.handler = handler;
-  }
-
-  /** Answers clients; without it every request is refused. */
-  setRequestHandler(handler: RequestHandler): void {
-    this.requestHandler = handler;
   }
 
   setAddress(peer: ReplicaId, address: string): void {
@@ -290,12 +283,14 @@ export class SimEndpoint implements PeerTransport {
 
   send(to: ReplicaId, group: string, body: Packable): void {
     const connection = this.connections.get(to);
-    const receiver = connection?.to;
-    if (connection === undefined || receiver === null || receiver === undefined) return;
-    if (group === this.muted) return;
+    if (!connection?.to || group === this.muted) return;
+    const receiver = connection.to;
     const bytes = packBriefly([group, body]);
     connection.queuedBytes += bytes.length;
-    const arrive = () => receiver.take(this.self, bytes);
+    const arrive = () => {
+      const [group, body] = unpack(copyBriefly(bytes)) as [string, Packable];
+      receiver.handler?.frame(this.self, group, body);
+    };
     this.network.carry(this.process, receiver.process, bytes, "frame", arrive, () => {
       connection.queuedBytes -= bytes.length;
     });
@@ -340,20 +335,11 @@ export class SimEndpoint implements PeerTransport {
     if (again) this.network.redialSoon(this);
   }
 
-  /** @internal */
-  take(from: ReplicaId, bytes: Uint8Array): void {
-    const [group, body] = unpack(copyBriefly(bytes)) as [string, Packable];
-    this.handler?.frame(from, group, body);
-  }
-
   /** @internal The packed answer to a request: `[true, result]` or `[false, code, text, ...]`. */
   async answer(request: Packable): Promise<Uint8Array> {
     const [method, params] = request as [string, Packable];
     try {
-      if (this.requestHandler === null) {
-        throw new TrilogError("unavailable", `Cannot answer ${method}: not ready`);
-      }
-      return packBriefly([true, await this.requestHandler(method, params)]);
+      return packBriefly([true, await this.onRequest(method, params)]);
     } catch (thrown) {
       return packBriefly([false, errorToWire(toTrilogError(thrown))]);
     }
@@ -365,14 +351,4 @@ export class SimEndpoint implements PeerTransport {
     return !this.network.isCut(here, there) && !this.network.isCut(there, here) &&
       !other.process.paused;
   }
-}
-
-function settleReply(
-  reply: Packable,
-  resolve: (result: Packable) => void,
-  reject: (error: TrilogError) => void,
-): void {
-  const [ok, value] = reply as [boolean, Packable];
-  if (ok) resolve(value);
-  else reject(errorFromWire(value as unknown as WireError));
 }

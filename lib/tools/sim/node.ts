@@ -25,8 +25,7 @@ import type { SimOptions } from "./options.ts";
 import type { GroupOracle } from "./oracle.ts";
 import { type MachineWorld, SimMachine } from "./sim_machine.ts";
 import type { HostedSystem, ReplicaEnvironment, Serve, SystemReplica } from "./system.ts";
-import { WatchedTransport } from "./watched_transport.ts";
-import { forgetful } from "./wrong_state.ts";
+import { watchedTransport } from "./watched_transport.ts";
 
 /** Closed segments are read again and again: a run is short. */
 const SCRUB = { bytesPerSecond: 1024 * 1024, everyMs: 1_000 };
@@ -64,7 +63,7 @@ export class SimNode extends SimMachine {
   /** Groups whose next command is to have no effect on the state here. */
   private readonly forgetting = new Set<string>();
   /** Groups whose state here has lost a command, or whose checkpoint may have. */
-  private readonly diverged = new Set<string>();
+  private diverged = new Set<string>();
   /** The groups on its disk. */
   readonly hosted: HostedGroups;
   /** The system's parts in the running process, by group. */
@@ -81,13 +80,7 @@ export class SimNode extends SimMachine {
     if (options.isCompacted === true) this.wantedLevel = HIGHEST_LEVEL;
     this.address = `${this.name}:7000`;
     this.id = identityOf(number, this.lives);
-    this.hosted = new HostedGroups({
-      disk: this.disk,
-      name: this.name,
-      id: () => this.id,
-      segmentBytes: options.segmentBytes,
-      journalBytes: options.journalBytes,
-    });
+    this.hosted = new HostedGroups(this, options);
   }
 
   override get running(): boolean {
@@ -121,8 +114,10 @@ export class SimNode extends SimMachine {
     const { network, options, system } = this.world;
     this.disk.onRename = (to) => {
       if (!to.endsWith(".snapshot")) return;
-      if (this.onReceived !== null && this.isReceived(to)) this.faultAfterReceipt();
-      else this.promised();
+      const fault = this.onReceived;
+      if (fault === null || !this.isReceived(to)) return this.promised();
+      this.onReceived = null;
+      this.process.after(0, "fault after receipt", fault);
     };
     this.disk.onWrite = (path, position) => this.auditJournal(path, position);
     this.newProcess();
@@ -140,19 +135,17 @@ export class SimNode extends SimMachine {
       clock: this.clock,
       random: this.random.fork(),
       logger: silentLogger,
-      transport: new WatchedTransport(endpoint, (group) => this.promisedIn(group)),
+      transport: watchedTransport(endpoint, (group) => this.promisedIn(group)),
       heartbeatMs: options.heartbeatMs,
       electionTimeoutMs: options.electionTimeoutMs,
       scrub: SCRUB,
       ...(options.quiesceAfterMs === undefined ? {} : { quiesceAfterMs: options.quiesceAfterMs }),
       onFatal: (error) => this.exit(error),
-      onLevel: (level) => this.hosted.reachLevel(level),
+      onLevel: (level) => this.hosted.directory!.reachLevel(level),
       wantedLevel: () => this.wantedLevel,
       address: () => this.address,
       onAddress: (peer, address) => endpoint.setAddress(peer, address),
-      ...(this.losesOneGroup
-        ? { onCorrupt: (group: string, error: TrilogError) => this.quarantine(group, error) }
-        : {}),
+      ...(this.losesOneGroup ? { onCorrupt: this.quarantine.bind(this) } : {}),
     });
     this.host = host;
     this.services = new Map();
@@ -160,11 +153,11 @@ export class SimNode extends SimMachine {
     stores.forEach((store, at) => {
       if (store !== null) this.openReplica(at, store);
     });
-    endpoint.setRequestHandler((method, params) => serve(this.services, method, params));
+    endpoint.onRequest = (method, params) => serve(this.services, method, params);
   }
 
   private auditJournal(path: string, position: number): void {
-    const { owner } = this.hosted;
+    const owner = this.hosted.directory;
     const lost = owner === null ? null : lostByWrite(this.disk, owner, path, position);
     if (lost !== null && !this.damaged) this.world.groups[0].oracle.breaks(lost);
   }
@@ -202,7 +195,10 @@ export class SimNode extends SimMachine {
     });
   }
 
-  /** A wrong state is made while the replica follows: before it leads, it must be found. */
+  /**
+   * `machine`, which can be made to lose the effect of a command, as a defect would. That happens while
+   * the replica follows: before it leads, the wrong state must be found.
+   */
   private mayDiverge(at: number, machine: StateMachine): StateMachine {
     const { name } = this.world.groups[at];
     // Only where enough others have the right state to tell which one is wrong.
@@ -216,12 +212,20 @@ export class SimNode extends SimMachine {
       );
       return level.length > this.world.nodes.length / 2;
     };
-    return forgetful(machine, isWanted, () => {
+    const apply = machine.apply.bind(machine);
+    machine.apply = (command, context) => {
+      if (!isWanted(command)) return apply(command, context);
+      const [state, sum] = [machine.snapshot(), machine.checksum?.()];
+      const answer = apply(command, context);
+      if (machine.checksum?.() === sum) return answer;
+      machine.restore(state);
       this.forgetting.delete(name);
       this.diverged.add(name);
       this.parts[at].distrust?.();
       this.world.events.add("diverged");
-    });
+      return answer;
+    };
+    return machine;
   }
 
   /**
@@ -315,8 +319,7 @@ export class SimNode extends SimMachine {
     return () => {
       this.damaged = true;
       this.disk.restoreState(copy);
-      this.diverged.clear();
-      for (const group of diverged) this.diverged.add(group);
+      this.diverged = new Set(diverged);
     };
   }
 
@@ -376,8 +379,7 @@ export class SimNode extends SimMachine {
   }
 
   private newEnvironment(group: SimGroup, replica: Replica): ReplicaEnvironment {
-    const { network } = this.world;
-    const { process } = this;
+    const { process, world: { network } } = this;
     return {
       replica,
       leases: this.leases,
@@ -398,12 +400,6 @@ export class SimNode extends SimMachine {
       this.hosted.directoryOf(name) === directory
     );
     return at >= 0 && Number(name.split("-")[0]) > (this.replica(at)?.appliedIndex ?? Infinity);
-  }
-
-  private faultAfterReceipt(): void {
-    const fault = this.onReceived;
-    this.onReceived = null;
-    this.process.after(0, "fault after receipt", () => fault?.());
   }
 
   /** A vote or an acknowledgement leaves; gives the oracle that judges it. */

@@ -10,10 +10,10 @@ import type { MembershipTarget, ReplicaId } from "../../consensus/raft/types.ts"
 import { settledOf } from "../../queue/broker/leading.ts";
 import { raise } from "../../consensus/multiraft/raising.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
-import type { Cluster } from "./cluster.ts";
+import { type Cluster, membersOf } from "./cluster.ts";
 import type { SimNode } from "./node.ts";
 
-/** How often the operator reads after the cluster. */
+/** How often the operator checks the cluster. */
 const ROUND_MS = 200;
 /** A learner that lacks no more entries than this may vote. */
 const LEARNER_LAG = 50;
@@ -98,7 +98,7 @@ export class Operator {
     }
     const known = Object.entries(membership.nodes).map(([id, info]) => ({ id, ...info }));
     const without = (ids: readonly ReplicaId[]) => ids.filter((id) => id !== node.id);
-    const next = target(known, without(membership.voters), without(membership.learners));
+    const next = membersOf(known, without(membership.voters), without(membership.learners));
     leader.changeMembers(next).catch(() => {});
     return true;
   }
@@ -115,37 +115,17 @@ export class Operator {
     const missing = ids.filter((id) => !isVoter(id));
     const superfluous = membership.voters.filter((id) => !ids.includes(id));
     if (missing.length === 0 && superfluous.length === 0) {
-      return membership.learners.length === 0 ? null : target(wanted, ids, []);
+      return membership.learners.length === 0 ? null : membersOf(wanted, ids);
     }
     const behind = missing.filter((id) => {
       const match = progress.find((one) => one.id === id)?.match ?? 0;
       return !membership.learners.includes(id) || last.index - match > LEARNER_LAG;
     });
-    if (behind.length === 0 || group % 2 === 0) return target(wanted, ids, []);
+    if (behind.length === 0 || group % 2 === 0) return membersOf(wanted, ids);
     if (behind.every((id) => membership.learners.includes(id))) return null;
-    const newNames = this.namesOf(missing);
+    const newNames = wanted.filter(({ id }) => !isVoter(id)).map(({ name }) => name);
     const known = Object.entries(membership.nodes).map(([id, node]) => ({ id, ...node }));
     const staying = known.filter(({ id, name }) => isVoter(id) && !newNames.includes(name));
-    return target([...staying, ...wanted], staying.map(({ id }) => id), missing);
+    return membersOf([...staying, ...wanted], staying.map(({ id }) => id), missing);
   }
-
-  private namesOf(ids: readonly ReplicaId[]): string[] {
-    return this.cluster.nodes.filter(({ id }) => ids.includes(id)).map(({ name }) => name);
-  }
-}
-
-type Member = Pick<SimNode, "id" | "name" | "address">;
-
-function target(
-  known: readonly Member[],
-  voters: readonly ReplicaId[],
-  learners: readonly ReplicaId[],
-): MembershipTarget {
-  const members = [...voters, ...learners];
-  const nodes = known.filter(({ id }) => members.includes(id));
-  return {
-    voters: [...voters].sort(),
-    learners: [...learners].sort(),
-    nodes: Object.fromEntries(nodes.map(({ id, name, address }) => [id, { name, address }])),
-  };
 }

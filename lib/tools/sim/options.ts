@@ -113,33 +113,41 @@ export const FAULT_KINDS = [
 
 export type FaultKind = typeof FAULT_KINDS[number];
 
-/** Kinds of which each fault is drawn by itself; the others have a schedule of their own. */
-export type ScheduledApart = "starve" | "delete_group" | "put_back" | "reads" | "diverge";
-const APART: readonly FaultKind[] = ["starve", "delete_group", "put_back", "reads", "diverge"];
+/** Kinds with a schedule of their own; each fault of the others is drawn by itself. */
+const APART = ["starve", "delete_group", "put_back", "reads", "diverge"] as const;
+export type DrawnKind = Exclude<FaultKind, typeof APART[number]>;
 /** Kinds that only dense seeds draw: what the others mean stays as it is. */
 const LATER: readonly FaultKind[] = ["reset", "quarantine", "unadopted"];
-export const ONE_BY_ONE: readonly FaultKind[] = FAULT_KINDS.filter((kind) => !APART.includes(kind));
+export const ONE_BY_ONE = FAULT_KINDS.filter((kind): kind is DrawnKind =>
+  !APART.some((one) => one === kind)
+);
 const EARLIER = ONE_BY_ONE.filter((kind) => !LATER.includes(kind));
-/** Gives starvation a source of randomness of its own. */
-export const STARVE_SALT = 0x57a12e;
-/** The same for files that a person removes or puts back. */
-export const MANUAL_SALT = 0x4a2d5;
-/** The same for restarts with another setting of reads, and for how many nodes are damaged. */
-export const READS_SALT = 0x4ead5;
-export const VICTIMS_SALT = 0x71c71;
-/** The same for replicas whose state becomes wrong. */
-export const DIVERGE_SALT = 0xd17e5;
-/** The same for levels. So chosen that seeds with a regression test are as they were. */
-export const LEVEL_SALT = 0x3b487;
-/** The same for compaction by key. */
-export const COMPACTION_SALT = 0xc0417;
-/** The same for the size of journals: none, a few pages, or more than a run needs. */
-const JOURNAL_SALT = 0x10a4a1;
+
+/** Each of these has a random source of its own, so that it does not shift the draws of others. */
+const SALTS = {
+  starve: 0x57a12e,
+  /** Files that a person removes or puts back. */
+  manual: 0x4a2d5,
+  /** Restarts with another setting of reads. */
+  reads: 0x4ead5,
+  victims: 0x71c71,
+  diverge: 0xd17e5,
+  /** So chosen that seeds with a regression test are as they were. */
+  level: 0x3b487,
+  compaction: 0xc0417,
+  journal: 0x10a4a1,
+};
+
+export function sourceOf(seed: number, purpose: keyof typeof SALTS): Prng {
+  return new Prng(seed ^ SALTS[purpose]);
+}
+
+/** No journal, a few pages, or more than a run needs. */
 const JOURNAL_PAGES = [0, 8, 8, 20, 200];
 
 /** Bytes of the journals in the run of a seed. */
 export function journalBytesOf(seed: number): number {
-  return new Prng(seed ^ JOURNAL_SALT).pick(JOURNAL_PAGES) * PAGE_BYTES;
+  return sourceOf(seed, "journal").pick(JOURNAL_PAGES) * PAGE_BYTES;
 }
 
 /** The options of a seed below `DENSE_FROM` (`seed_options.ts`); `overrides` replace single ones. */
@@ -171,17 +179,16 @@ export function wideOptionsOf(seed: number, overrides: Partial<SimOptions> = {})
   };
   // Drawn last: what a seed means to the other systems stays as it is.
   const leases = system === "kv" && random.chance(0.5);
-  // From a source of its own, for the same reason.
-  const starves = new Prng(seed ^ STARVE_SALT).chance(0.3);
+  const starves = sourceOf(seed, "starve").chance(0.3);
   const kinds: FaultKind[] = starves ? [...drawn.kinds, "starve"] : [...drawn.kinds];
-  const hands = new Prng(seed ^ MANUAL_SALT);
+  const hands = sourceOf(seed, "manual");
   for (const kind of ["delete_group", "put_back"] as const) {
     if (hands.chance(0.2)) kinds.push(kind);
   }
   const sliceBytes = random.pick([100, 1_000, limits.checkpointSliceBytes]);
-  if (system === "kv" && new Prng(seed ^ READS_SALT).chance(0.3)) kinds.push("reads");
-  if (new Prng(seed ^ DIVERGE_SALT).chance(0.2)) kinds.push("diverge");
-  const victims = nodes >= 5 && new Prng(seed ^ VICTIMS_SALT).chance(0.5) ? 2 : 1;
+  if (system === "kv" && sourceOf(seed, "reads").chance(0.3)) kinds.push("reads");
+  if (sourceOf(seed, "diverge").chance(0.2)) kinds.push("diverge");
+  const victims = nodes >= 5 && sourceOf(seed, "victims").chance(0.5) ? 2 : 1;
   const journalBytes = journalBytesOf(seed);
   return { ...drawn, kinds, leases, sliceBytes, victims, journalBytes, ...overrides };
 }

@@ -75,9 +75,7 @@ export class SimProcess {
   resume(): void {
     if (this.state !== "paused") return;
     this.state = "running";
-    const held = this.held;
-    this.held = [];
-    for (const late of held) {
+    for (const late of this.held.splice(0)) {
       this.scheduler.after(0, `late ${late.label}`, () => this.arrive(late));
     }
   }

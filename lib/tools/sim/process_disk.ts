@@ -5,7 +5,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import type { Disk, DiskFile, DiskLock } from "../../consensus/storage/disk.ts";
+import type { Disk, DiskFile } from "../../consensus/storage/disk.ts";
 import type { SimProcess } from "./process.ts";
 
 export const DISK_OPERATIONS = [
@@ -38,126 +38,65 @@ export class DeadProcess extends TrilogError {
   }
 }
 
-export class ProcessDisk implements Disk {
-  constructor(
-    private readonly disk: Disk,
-    private readonly process: SimProcess,
-    private readonly done: OperationHook,
-    private readonly begins: AttemptHook = () => {},
-  ) {}
-
-  makeDirectory(path: string): void {
-    this.run("make_directory", path, () => this.disk.makeDirectory(path));
-  }
-
-  list(path: string): string[] {
-    this.check(path);
-    return this.disk.list(path);
-  }
-
-  exists(path: string): boolean {
-    this.check(path);
-    return this.disk.exists(path);
-  }
-
-  remove(path: string): void {
-    this.run("remove", path, () => this.disk.remove(path));
-  }
-
-  rename(from: string, to: string): void {
-    this.run("rename", to, () => this.disk.rename(from, to));
-  }
-
-  syncDirectory(path: string): void {
-    this.run("sync_directory", path, () => this.disk.syncDirectory(path));
-  }
-
-  async syncDirectories(paths: readonly string[]): Promise<void> {
-    for (const path of paths) this.attempt("sync_later", path);
-    await this.disk.syncDirectories(paths);
-    for (const path of paths) this.finished("sync_directory", path);
-  }
-
-  open(path: string, mode: "read" | "write" | "create"): DiskFile {
-    this.attempt(mode === "create" ? "create" : "open", path);
-    const file = new ProcessFile(this, path, this.disk.open(path, mode));
-    if (mode === "create") this.finished("create", path);
-    return file;
-  }
-
-  lock(path: string): DiskLock {
-    this.check(path);
-    return this.disk.lock(path);
-  }
-
-  freeBytes(): number | null {
-    return this.disk.freeBytes();
-  }
-
-  /** @internal */
-  run<T>(operation: DiskOperation, path: string, act: () => T): T {
-    this.attempt(operation, path);
-    const result = act();
-    this.finished(operation, path);
-    return result;
-  }
-
-  /** @internal */
-  attempt(operation: DiskAttempt, path: string): void {
-    this.check(path);
-    this.begins(operation, path);
-    this.check(path);
-  }
-
-  /** @internal */
-  finished(operation: DiskOperation, path: string): void {
-    this.done(operation, path);
-    this.check(path);
-  }
-
-  /** @internal */
-  check(path: string): void {
-    if (this.process.alive) return;
-    throw new DeadProcess(path);
-  }
-}
-
-class ProcessFile implements DiskFile {
-  constructor(
-    private readonly disk: ProcessDisk,
-    private readonly path: string,
-    private readonly file: DiskFile,
-  ) {}
-
-  size(): number {
-    this.disk.check(this.path);
-    return this.file.size();
-  }
-
-  readAt(position: number, into: Uint8Array): number {
-    this.disk.check(this.path);
-    return this.file.readAt(position, into);
-  }
-
-  writeAt(position: number, bytes: Uint8Array): void {
-    this.disk.run("write", this.path, () => this.file.writeAt(position, bytes));
-  }
-
-  truncate(size: number): void {
-    this.disk.run("truncate", this.path, () => this.file.truncate(size));
-  }
-
-  async sync(): Promise<void> {
-    this.disk.attempt("sync_later", this.path);
-    await this.file.sync();
-    this.disk.finished("sync", this.path);
-  }
-
-  syncNow(): void {
-    this.disk.run("sync", this.path, () => this.file.syncNow());
-  }
-
-  close(): void {
-    this.file.close();
-  }
+export function processDisk(
+  disk: Disk,
+  process: SimProcess,
+  done: OperationHook,
+  begins: AttemptHook = () => {},
+): Disk {
+  const check = (path: string) => {
+    if (!process.alive) throw new DeadProcess(path);
+  };
+  const attempt: AttemptHook = (operation, path) => {
+    check(path);
+    begins(operation, path);
+    check(path);
+  };
+  const finished: OperationHook = (operation, path) => {
+    done(operation, path);
+    check(path);
+  };
+  const read = <T>(path: string, act: () => T): T => {
+    check(path);
+    return act();
+  };
+  const change = (operation: DiskOperation, path: string, act: () => void) => {
+    attempt(operation, path);
+    act();
+    finished(operation, path);
+  };
+  const watched = (path: string, file: DiskFile): DiskFile => ({
+    size: () => read(path, () => file.size()),
+    readAt: (position, into) => read(path, () => file.readAt(position, into)),
+    writeAt: (position, bytes) => change("write", path, () => file.writeAt(position, bytes)),
+    truncate: (size) => change("truncate", path, () => file.truncate(size)),
+    async sync() {
+      attempt("sync_later", path);
+      await file.sync();
+      finished("sync", path);
+    },
+    syncNow: () => change("sync", path, () => file.syncNow()),
+    close: () => file.close(),
+  });
+  return {
+    makeDirectory: (path) => change("make_directory", path, () => disk.makeDirectory(path)),
+    list: (path) => read(path, () => disk.list(path)),
+    exists: (path) => read(path, () => disk.exists(path)),
+    remove: (path) => change("remove", path, () => disk.remove(path)),
+    rename: (from, to) => change("rename", to, () => disk.rename(from, to)),
+    syncDirectory: (path) => change("sync_directory", path, () => disk.syncDirectory(path)),
+    async syncDirectories(paths) {
+      for (const path of paths) attempt("sync_later", path);
+      await disk.syncDirectories(paths);
+      for (const path of paths) finished("sync_directory", path);
+    },
+    open(path, mode) {
+      attempt(mode === "create" ? "create" : "open", path);
+      const file = watched(path, disk.open(path, mode));
+      if (mode === "create") finished("create", path);
+      return file;
+    },
+    lock: (path) => read(path, () => disk.lock(path)),
+    freeBytes: () => disk.freeBytes(),
+  };
 }

@@ -17,12 +17,12 @@ export interface SentAfter extends Sent {
 }
 
 /** What one attempt at a batch was answered. */
-export interface Produced {
+interface Produced {
   readonly header: BatchHeader;
   readonly answer: ProduceAnswer;
 }
 
-export interface Fetch {
+interface Fetch {
   readonly offset: number;
   readonly isolation: Isolation;
   readonly knownBefore: number;
@@ -32,31 +32,26 @@ export interface Fetch {
 }
 
 /** A claim or a commit of a consumer group that was answered. */
-export interface Position {
+interface Position {
   readonly command: CommandOf<"claim"> | CommandOf<"commit">;
   /** The answer: the group's offset. */
   readonly offset: number | null;
 }
 
 /** What clients did with one partition. */
-export interface PartitionObservations {
-  readonly sent: SentAfter[];
-  readonly answers: Produced[];
-  readonly fetches: Fetch[];
-  readonly positions: Position[];
+export class PartitionObservations {
+  readonly sent: SentAfter[] = [];
+  readonly answers: Produced[] = [];
+  readonly fetches: Fetch[] = [];
+  readonly positions: Position[] = [];
   /** Where the partition ends at least, as far as any client has seen. */
-  knownEnd: number;
+  knownEnd = 0;
   /** Generations of consumer groups, counted as the managers do. */
-  generation: number;
+  generation = 0;
   /** Whether a replica was looked after while its disk was full: it may have dropped by itself. */
-  diskWasFull: boolean;
+  diskWasFull = false;
   /** Furthest start of what a replica kept when it dropped by itself, because its disk was full. */
-  droppedTo: number;
-}
-
-export function newObservations(): PartitionObservations {
-  const empty = { sent: [], answers: [], fetches: [], positions: [] };
-  return { ...empty, knownEnd: 0, generation: 0, droppedTo: 0, diskWasFull: false };
+  droppedTo = 0;
 }
 
 /** Checks what was observed of a partition; throws `BrokenInvariant`. */

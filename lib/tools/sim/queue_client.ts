@@ -18,7 +18,6 @@ import {
   fetchMethod,
   type Isolation,
   type ProduceAnswer,
-  produceMethod,
   type TopicMetadata,
 } from "../../queue/protocol/mod.ts";
 import type { Method } from "../../queue/protocol/method.ts";
@@ -96,7 +95,10 @@ export class Access implements PartitionAccess {
     const reply = await this.reach.call(this.process, address, name, params);
     this.routing.succeeded(route);
     const answer = method.answer.decode(reply, method.name);
-    if (method.name === produceMethod.name) this.note(group, request, answer);
+    if ("batch" in request) {
+      const header = readBatchHeader(request.batch as Uint8Array);
+      this.observations[group].answers.push({ header, answer: answer as ProduceAnswer });
+    }
     return answer;
   }
 
@@ -108,12 +110,6 @@ export class Access implements PartitionAccess {
   noteFailure(route: Route, error: TrilogError): number | null {
     const advice = this.routing.failed(route, error);
     return advice.kind === "give_up" ? null : advice.delayMs;
-  }
-
-  private note(group: number, request: unknown, answer: unknown): void {
-    const { batch } = request as { readonly batch: Uint8Array };
-    const header = readBatchHeader(batch);
-    this.observations[group].answers.push({ header, answer: answer as ProduceAnswer });
   }
 }
 
@@ -195,13 +191,8 @@ export class QueueClient implements SimClient {
     if (happens(random, habits.wandering)) this.access.wander(group);
     const what = random.next();
     if (what < 0.6) {
-      for (
-        let left = random.between(1, Math.max(4, habits.burst));
-        left > 0 && this.underWay < MOST_UNDER_WAY;
-        left -= 1
-      ) {
-        void this.send(group);
-      }
+      const count = random.between(1, Math.max(4, habits.burst));
+      for (let at = 0; at < count && this.underWay < MOST_UNDER_WAY; at += 1) void this.send(group);
     } else if (what < 0.85) {
       const offset = random.between(Math.max(0, observed.knownEnd - 20), observed.knownEnd);
       await this.fetch(group, offset, random.pick(["committed", "linearizable"]));
@@ -218,10 +209,8 @@ export class QueueClient implements SimClient {
   private send(group: number): Promise<number | null> {
     const observed = this.observations[group];
     this.messages += 1;
-    const value = `${this.process.name}-${this.messages}@${group}${
-      "x".repeat(this.random.below(300))
-    }`;
     const producer = this.process.name;
+    const value = `${producer}-${this.messages}@${group}${"x".repeat(this.random.below(300))}`;
     const knownBefore = observed.knownEnd;
     const sent: SentAfter = { producer, value, knownBefore, outcome: "waiting", offset: -1 };
     observed.sent.push(sent);

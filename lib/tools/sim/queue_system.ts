@@ -3,6 +3,7 @@
  * gives brokers their partitions is left out: every group is there on every node.
  */
 
+import type { Clock } from "../../base/clock.ts";
 import { silentLogger } from "../../base/logger.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
@@ -21,7 +22,7 @@ import type { StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import { CommandWatch } from "./command_watch.ts";
 import type { SimOptions } from "./options.ts";
 import type { SimProcess } from "./process.ts";
-import { auditObservations, newObservations, type PartitionObservations } from "./queue_audit.ts";
+import { auditObservations, PartitionObservations } from "./queue_audit.ts";
 import {
   decodeQueueCommand,
   nameOfCommand,
@@ -49,27 +50,33 @@ export class QueueSystem implements system.System {
     this.partitions = [...Array(options.groups).keys()].map((at) => ({
       name: `g${at + 1}`,
       watch: new CommandWatch(decodeQueueCommand, nameOfCommand),
-      observed: newObservations(),
+      observed: new PartitionObservations(),
       reference: null,
     }));
   }
 
   open(group: number): system.SystemReplica {
+    const { name, watch } = this.partitions[group];
     const machine = new PartitionMachine();
     let served: ServedPartition | null = null;
     let trusted = true;
     return {
-      machine: this.partitions[group].watch.watch(machine, () => trusted),
+      machine: watch.watch(machine, () => trusted),
       distrust: () => trusted = false,
       serve: (environment) => {
-        served = this.newPartition(group, machine, environment);
-        const retention = new Retention({
-          clock: environment.clock,
-          logger: silentLogger,
-          random: environment.random,
-        });
-        this.lookAfter(retention, group, served, environment);
-        return fencing(serve(served, new Fetching(environment.clock)), environment);
+        const { replica, clock, random } = environment;
+        const identity = { groupId: name, epoch: 0, topic: TOPIC, partition: group };
+        const partition = new ServedPartition(identity, machine, replica, clock);
+        if (this.options.isCompacted === true) partition.compaction = () => COMPACTION;
+        replica.onApplied(() => dropTrimmed(partition));
+        this.lookAfter(
+          new Retention({ clock, logger: silentLogger, random }),
+          group,
+          partition,
+          clock,
+        );
+        served = partition;
+        return fencing(serve(partition, new Fetching(clock)), environment);
       },
       audit: () => {
         if (served !== null) this.auditRetained(group, served);
@@ -93,59 +100,35 @@ export class QueueSystem implements system.System {
 
   get operations(): system.Operations {
     const observations = this.partitions.map(({ observed }) => observed);
-    const sum = (count: (observed: PartitionObservations) => number) =>
-      observations.reduce((total, observed) => total + count(observed), 0);
-    const noted = this.partitions.flatMap(({ watch }) => watch.inOrder());
-    return {
-      acknowledged: sum(({ sent }) =>
-        sent.filter(({ outcome }) => outcome === "acknowledged").length
-      ),
-      reads: sum(({ fetches }) => fetches.length),
-      positions: sum(({ positions }) => positions.length),
-      trims: noted.filter(({ command }) => command.kind === "trim").length,
-      compactions: noted.filter(({ command }) => command.kind === "place" && command.ended !== null)
-        .length,
-      duplicates: sum(({ answers }) => answers.filter(({ answer }) => answer.duplicate).length),
-    };
-  }
-
-  private newPartition(
-    group: number,
-    machine: PartitionMachine,
-    environment: system.ReplicaEnvironment,
-  ): ServedPartition {
-    const { name } = this.partitions[group];
-    const identity = { groupId: name, epoch: 0, topic: TOPIC, partition: group };
-    const partition = new ServedPartition(
-      identity,
-      machine,
-      environment.replica,
-      environment.clock,
+    const sent = observations.flatMap(({ sent }) => sent);
+    const answers = observations.flatMap(({ answers }) => answers);
+    const commands = this.partitions.flatMap(({ watch }) =>
+      watch.inOrder().map((one) => one.command)
     );
-    if (this.options.isCompacted === true) partition.compaction = () => COMPACTION;
-    environment.replica.onApplied(() => dropTrimmed(partition));
-    return partition;
+    return {
+      acknowledged: sent.filter(({ outcome }) => outcome === "acknowledged").length,
+      reads: observations.flatMap(({ fetches }) => fetches).length,
+      positions: observations.flatMap(({ positions }) => positions).length,
+      trims: commands.filter(({ kind }) => kind === "trim").length,
+      compactions: commands.filter((one) => one.kind === "place" && one.ended !== null).length,
+      duplicates: answers.filter(({ answer }) => answer.duplicate).length,
+    };
   }
 
   /**
    * Repeats what a leader does for retention. Every other partition keeps two segments; the rest
    * keep all.
    */
-  private lookAfter(
-    retention: Retention,
-    group: number,
-    partition: ServedPartition,
-    environment: system.ReplicaEnvironment,
-  ): void {
+  private lookAfter(retention: Retention, group: number, partition: ServedPartition, clock: Clock) {
     const { clients, segmentBytes } = this.options;
     const settings = (group + clients) % 2 === 0
       ? { retentionBytes: 2 * segmentBytes, retentionMs: 4_000 }
       : { retentionBytes: 0, retentionMs: 0 };
-    environment.clock.after(300, () => {
+    clock.after(300, () => {
       this.noteDropped(group, partition);
       retention.lookAfter(partition, settings);
       this.noteDropped(group, partition);
-      this.lookAfter(retention, group, partition, environment);
+      this.lookAfter(retention, group, partition, clock);
     });
   }
 

@@ -22,7 +22,7 @@ interface SimEvent extends Timer {
   readonly order: number;
   readonly label: string;
   /** More text for the trace; it is not part of the trace hash. */
-  readonly details: (() => string) | null;
+  readonly details: (() => string) | undefined;
   run: (() => void) | null;
 }
 
@@ -73,15 +73,14 @@ export class Scheduler {
     const event: SimEvent = {
       // Rounded up to a microsecond, so that no timer ever fires early.
       atMs: Math.ceil(atMs * 1000 - 1e-3) / 1000,
-      order: this.nextOrder,
+      order: this.nextOrder++,
       label,
-      details: details ?? null,
+      details,
       run,
       cancel: () => {
         event.run = null;
       },
     };
-    this.nextOrder += 1;
     this.heap.push(event);
     return event;
   }
@@ -106,7 +105,7 @@ export class Scheduler {
       this.stepCount += 1;
       this.trace.number(this.currentMs);
       this.trace.text(event.label);
-      if (this.onEvent !== null) this.onEvent(this.currentMs, textOf(event));
+      this.onEvent?.(this.currentMs, textOf(event));
       event.run();
       for (let turn = 0; turn < this.microtaskTurns; turn += 1) await undefined;
       for (const hook of this.hooks) hook();
@@ -118,7 +117,7 @@ export class Scheduler {
 }
 
 function textOf({ label, details }: SimEvent): string {
-  return details === null ? label : `${label} ${details()}`;
+  return details === undefined ? label : `${label} ${details()}`;
 }
 
 function compare(left: SimEvent, right: SimEvent): number {

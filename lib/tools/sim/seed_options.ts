@@ -6,14 +6,13 @@
 
 import { limits } from "../../base/limits.ts";
 import { Prng } from "../../base/prng.ts";
-import { themeOf } from "./themes.ts";
 import { perfectLink } from "./network.ts";
 import {
-  COMPACTION_SALT,
   FAULT_KINDS,
   type GroupSystemName,
-  LEVEL_SALT,
+  PATIENT,
   type SimOptions,
+  sourceOf,
   wideOptionsOf,
 } from "./options.ts";
 import { PAGE_BYTES } from "../../consensus/storage/journal_batch.ts";
@@ -21,21 +20,19 @@ import { PAGE_BYTES } from "../../consensus/storage/journal_batch.ts";
 /** Seeds from here on are dense. */
 export const DENSE_FROM = 1_000_000;
 
-const SALT = 0xde45e;
-
 /** `overrides` replace single options. */
 export function optionsOf(seed: number, overrides: Partial<SimOptions> = {}): SimOptions {
   // A run with chosen kinds of faults has nothing else.
-  const raisesLevel = overrides.kinds === undefined && new Prng(seed ^ LEVEL_SALT).chance(0.4);
+  const raisesLevel = overrides.kinds === undefined && sourceOf(seed, "level").chance(0.4);
   const isCompacted = overrides.system === "queue" && overrides.kinds === undefined &&
-    new Prng(seed ^ COMPACTION_SALT).chance(0.3);
+    sourceOf(seed, "compaction").chance(0.3);
   const later = { raisesLevel, isCompacted };
   if (seed < DENSE_FROM) return { ...later, ...wideOptionsOf(seed, overrides) };
   return { ...later, ...denseOptionsOf(seed, overrides.system ?? "atm"), ...overrides };
 }
 
 function denseOptionsOf(seed: number, system: GroupSystemName): SimOptions {
-  const random = new Prng(seed ^ SALT);
+  const random = new Prng(seed ^ 0xde45e);
   const nodes = random.pick([3, 3, 3, 5]);
   const heartbeatMs = 50;
   return {
@@ -77,4 +74,59 @@ function denseOptionsOf(seed: number, system: GroupSystemName): SimOptions {
     kinds: random.shuffled([...FAULT_KINDS]).slice(0, random.between(2, 8)),
     ...themeOf(random, system),
   };
+}
+
+/**
+ * What some dense seeds are about: few kinds of faults and such clients as a certain sort of mistake
+ * needs to show. Drawn freely, these would rarely come together.
+ */
+type Theme = Partial<SimOptions>;
+
+/** One group on three nodes, of which one at a time is struck. */
+const SMALL: Theme = { nodes: 3, groups: 1, victims: 1, faultsMs: 3_000 };
+
+/** Deposed leaders with long tails, which need a snapshot and end before they adopt it. */
+const TAILS: Theme = {
+  ...SMALL,
+  segmentBytes: 1_024,
+  faultEveryMs: 600,
+  kinds: ["unadopted", "reset", "partition"],
+  habits: { burst: 40, wandering: 0.3, skew: 0, patience: 2 },
+};
+
+/** Quiescent groups whose leader is gone while its process goes on with others. */
+const QUIESCENT: Theme = {
+  ...SMALL,
+  groups: 3,
+  faultEveryMs: 300,
+  kinds: ["quarantine"],
+  habits: { burst: 4, wandering: 0, skew: 0.99, patience: 2 },
+};
+
+/** See `replacedMajority` in `faults.ts`. */
+const REPLACED: Theme = {
+  ...SMALL,
+  nodes: 5,
+  faultsMs: 5_000,
+  faultEveryMs: 5_000,
+  kinds: ["transfer"],
+  habits: PATIENT,
+  replacesMajority: true,
+};
+
+/** Leaders that lose their connections while their leases last. */
+const LEASES: Theme = {
+  ...SMALL,
+  clients: 4,
+  leases: true,
+  faultEveryMs: 500,
+  kinds: ["reset"],
+  habits: { burst: 1, wandering: 0.5, skew: 0, patience: 2 },
+};
+
+/** The theme of a dense seed, or none. */
+function themeOf(random: Prng, system: SimOptions["system"]): Theme {
+  if (random.chance(0.6)) return {};
+  if (system === "queue") return random.pick([QUIESCENT, REPLACED]);
+  return system === "kv" ? random.pick([TAILS, LEASES]) : TAILS;
 }

@@ -7,10 +7,16 @@ import type { StateMachine } from "../../consensus/multiraft/state_machine.ts";
 import { CommandWatch } from "./command_watch.ts";
 import type { SimOptions } from "./options.ts";
 import type { SimProcess } from "./process.ts";
-import { auditRecord } from "./session_audit.ts";
 import type * as system from "./system.ts";
-import type { WorkloadSpec } from "./workload_spec.ts";
-import { type GroupRecord, SessionClient } from "./workload.ts";
+import {
+  type GroupRecord,
+  type Read,
+  type Reference,
+  SessionClient,
+  type WorkloadSpec,
+} from "./workload.ts";
+import type { Index } from "../../consensus/raft/types.ts";
+import { BrokenInvariant } from "./oracle.ts";
 
 /** Election timeouts that a node tries to serve one client. */
 const SERVICE_TIMEOUTS = 8;
@@ -52,8 +58,42 @@ export class SessionSystem<Command, Question, Answer, Machine extends StateMachi
     return new SessionClient(process, this.spec, this.records, reach, random, habits);
   }
 
+  /**
+   * An acknowledged command comes after all that its client had seen when it began, with the answer of
+   * the reference model; what was refused is nowhere; every read was true at some moment between its
+   * question and its answer, and no earlier than a read that had been answered before it began.
+   */
   audit(group: number): void {
-    auditRecord(`g${group + 1}`, this.spec, this.records[group]);
+    const { watch, mutations, reads } = this.records[group];
+    const demand = (holds: boolean, message: string) => {
+      if (!holds) throw new BrokenInvariant(`group g${group + 1}: ${message}`);
+    };
+    const reference = this.spec.newReference();
+    for (const noted of watch.inOrder()) {
+      const requestId = this.spec.requestIdOf(noted.command);
+      reference.enter(noted, requestId !== null && watch.indexOf(requestId) === noted.index);
+    }
+    for (const { requestId, command, outcome, answer, knownBefore } of mutations) {
+      const index = watch.indexOf(requestId);
+      if (outcome === "refused") {
+        demand(index === null, `${requestId} was certainly not done, yet is at ${index}`);
+      }
+      if (outcome !== "acknowledged" || answer === null) continue;
+      demand(index !== null, `durability: ${requestId} was acknowledged and is nowhere`);
+      const place = `${requestId} is at ${index}`;
+      demand(index! > knownBefore, `linearizability: ${place}, but began after ${knownBefore}`);
+      const fault = reference.wrongAnswer(index!, command, answer);
+      demand(fault === null, `${requestId} at ${index}: ${fault}`);
+    }
+    /** Of the first n reads, the latest moment that one of them must have seen. */
+    const seen = [0];
+    for (const look of reads) {
+      const from = Math.max(look.knownBefore, seen[look.readsBefore]);
+      const moment = earliestMoment(reference, look, from);
+      const asked = `${JSON.stringify(look.question)} between ${from} and ${look.highestAfter}`;
+      demand(moment !== null, `a read is stale: ${asked}: ${JSON.stringify(look.answer)}`);
+      seen.push(Math.max(seen[seen.length - 1], moment!));
+    }
   }
 
   get operations(): system.Operations {
@@ -64,32 +104,40 @@ export class SessionSystem<Command, Question, Answer, Machine extends StateMachi
     };
   }
 
+  /** The methods `command` and `query` of a node, answered by the service that production has. */
   private serve(machine: Machine, environment: system.ReplicaEnvironment): system.Serve {
-    const service = newGroupService(environment);
+    const { clock, random, caller, replica, leases } = environment;
+    const service = new GroupService({
+      clock,
+      random,
+      caller,
+      replica: () => replica,
+      addressOf: (id) => replica.raft.membership.nodes[id]?.address,
+      reads: leases ? "lease" : "index",
+    });
     this.spec.background(machine, environment, service);
-    return serveGroup(service, SERVICE_TIMEOUTS * this.options.electionTimeoutMs);
+    const deadlineMs = SERVICE_TIMEOUTS * this.options.electionTimeoutMs;
+    return async (method, params) => {
+      if (method === PROPOSE_METHOD) return await service.servePropose(params);
+      if (method === "command") return await service.command(params as Uint8Array, deadlineMs);
+      return await service.query(params as Uint8Array, false, deadlineMs);
+    };
   }
 }
 
-/** What answers clients at a node, as production has it. */
-function newGroupService(
-  { clock, random, caller, replica, leases }: system.ReplicaEnvironment,
-): GroupService {
-  return new GroupService({
-    clock,
-    random,
-    caller,
-    replica: () => replica,
-    addressOf: (id) => replica.raft.membership.nodes[id]?.address,
-    reads: leases ? "lease" : "index",
-  });
-}
-
-/** The methods `command` and `query` of a node; `deadlineMs` is the time for one request. */
-export function serveGroup(service: GroupService, deadlineMs: number): system.Serve {
-  return async (method, params) => {
-    if (method === PROPOSE_METHOD) return await service.servePropose(params);
-    if (method === "command") return await service.command(params as Uint8Array, deadlineMs);
-    return await service.query(params as Uint8Array, false, deadlineMs);
-  };
+/** The first index from `from` on after which a read's answer is true; null: it came too early. */
+function earliestMoment<Command, Question, Answer>(
+  reference: Reference<Command, Question, Answer>,
+  { question, answer, highestAfter }: Read<Question, Answer>,
+  from: Index,
+): Index | null {
+  const { pages } = reference;
+  let page = pages.length - 1;
+  while (pages[page] > from) page -= 1;
+  // The last entry's commands have positions up to below the next index.
+  const end = Math.floor(Math.max(from, highestAfter)) + 1;
+  for (; page < pages.length && pages[page] < end; page += 1) {
+    if (reference.isTrue(page, question, answer)) return Math.max(from, pages[page]);
+  }
+  return null;
 }

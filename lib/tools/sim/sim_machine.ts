@@ -27,7 +27,8 @@ export abstract class SimMachine {
   /** The present process or, while the machine is down, the last one. */
   process: SimProcess;
   clock: SimClock;
-  private onPromise: (() => void) | null = null;
+  /** Runs once, just after the process next made a promise or stored a snapshot it has not adopted. */
+  onPromise: (() => void) | null = null;
   private readonly clockRate: number;
   private wallOffsetMs: number;
 
@@ -85,14 +86,6 @@ export abstract class SimMachine {
     this.disk.attach(process);
     this.clock = this.newClock();
     return process;
-  }
-
-  /**
-   * Runs `fault` a moment after the process next promised something or stored a snapshot that its
-   * log has not adopted yet. Null takes that back.
-   */
-  afterPromise(fault: (() => void) | null): void {
-    this.onPromise = fault;
   }
 
   /** The process promises something now: a fault that waited for this follows. */

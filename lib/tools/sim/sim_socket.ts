@@ -1,20 +1,13 @@
 /** One end of a simulated stream: what has arrived and was not read, and what is on its way. */
 
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { Socket } from "../../consensus/net/socket.ts";
-import { linkOf } from "./link_faults.ts";
-import type { Links } from "./links.ts";
+import { linkOf, type Links } from "./links.ts";
 import type { SimProcess } from "./process.ts";
 
 /** Pause before a segment is repeated the first time. */
 const REPEAT_MS = 200;
-
-/** What a socket needs of its surroundings. */
-export interface Endpoint {
-  readonly process: SimProcess;
-  readonly links: Links;
-  readonly random: Prng;
-}
 
 /** An error as the operating system gives it, see `isRefusal`. */
 export function reset(kind: "refused" | "reset" | "broken"): Error {
@@ -34,7 +27,6 @@ interface Segment {
 
 export class SimSocket implements Socket {
   readonly encrypted = false;
-  readonly process: SimProcess;
   private other: SimSocket | null = null;
   private readonly inbox: Uint8Array[] = [];
   private inboxBytes = 0;
@@ -51,9 +43,12 @@ export class SimSocket implements Socket {
   /** Pause before the next repetition while the link is cut; 0: nothing is held up. */
   private repeatMs = 0;
 
-  constructor(private readonly endpoint: Endpoint, private readonly onClosed: () => void) {
-    this.process = endpoint.process;
-  }
+  constructor(
+    readonly process: SimProcess,
+    private readonly links: Links,
+    private readonly random: Prng,
+    private readonly onClosed: () => void,
+  ) {}
 
   get remote(): string {
     return this.other === null ? "" : `${this.other.process.name}:0`;
@@ -74,20 +69,14 @@ export class SimSocket implements Socket {
   }
 
   write(bytes: Uint8Array): Promise<number> {
-    if (this.failure !== null) return Promise.reject(reset("broken"));
-    if (this.state !== "open") return Promise.reject(reset("broken"));
-    const room = this.room();
-    if (room > 0) {
-      const count = Math.min(room, bytes.length);
-      this.transmit(bytes.subarray(0, count), false);
-      return Promise.resolve(count);
-    }
+    if (this.failure !== null || this.state !== "open") return Promise.reject(reset("broken"));
+    if (this.room() > 0) return Promise.resolve(this.transmitPart(bytes));
     this.writing = { bytes, wanted: Promise.withResolvers() };
     return this.writing.wanted.promise;
   }
 
   closeWrite(): Promise<void> {
-    if (this.state === "open" && this.failure === null) this.transmit(EMPTY, true);
+    if (this.state === "open" && this.failure === null) this.transmit(EMPTY_BYTES, true);
     return Promise.resolve();
   }
 
@@ -96,7 +85,7 @@ export class SimSocket implements Socket {
     this.state = "closed";
     this.onClosed();
     this.rejectWaiting(reset("broken"));
-    this.transmit(EMPTY, true);
+    this.transmit(EMPTY_BYTES, true);
   }
 
   unref(): void {}
@@ -108,18 +97,30 @@ export class SimSocket implements Socket {
     if (this.state !== "open") return;
     if (powered) {
       this.state = "closed";
-      this.transmit(EMPTY, true);
+      this.transmit(EMPTY_BYTES, true);
       return;
     }
     this.state = "dead";
     // Of what was on its way some had left the machine.
-    const left = this.endpoint.random.between(0, this.underWay.length);
+    const left = this.random.between(0, this.underWay.length);
     for (const segment of this.underWay.splice(left)) this.underWayBytes -= segment.bytes;
   }
 
   /** Bytes that may still be under way or unread at the other side. */
   private room(): number {
     return 512 * 1024 - this.underWayBytes - (this.other?.inboxBytes ?? 0);
+  }
+
+  /** The two machines of the link that this side sends on. */
+  private get link(): [from: string, to: string] {
+    return [this.process.name, this.other!.process.name];
+  }
+
+  /** Sends as much as there is room for, and returns how much that is. */
+  private transmitPart(bytes: Uint8Array): number {
+    const part = bytes.subarray(0, this.room());
+    this.transmit(part, false);
+    return part.length;
   }
 
   private transmit(bytes: Uint8Array, last: boolean): void {
@@ -142,23 +143,20 @@ export class SimSocket implements Socket {
 
   /** Schedules the arrival of a segment, behind those before it. */
   private sendSegment(segment: Segment): void {
-    const { process, endpoint: { links } } = this;
+    const { process, links, link } = this;
     const { scheduler } = process;
-    const to = this.other!.process.name;
-    let delayMs = process.nowMs - scheduler.nowMs + links.delayMs(process.name, to);
+    let delayMs = process.nowMs - scheduler.nowMs + links.delayMs(...link);
     const losses = links.losses();
     for (let lost = 0; lost < losses; lost += 1) delayMs += REPEAT_MS * 2 ** lost;
     const atMs = Math.max(this.lastArrivalMs, scheduler.nowMs + delayMs);
     this.lastArrivalMs = atMs;
-    scheduler.at(atMs, `bytes ${linkOf(process.name, to)}`, () => this.arrive(segment));
+    scheduler.at(atMs, `bytes ${linkOf(...link)}`, () => this.arrive(segment));
   }
 
   /** A segment reaches the other machine, or is held up with all behind it. */
   private arrive(segment: Segment): void {
     if (this.repeatMs > 0 || this.underWay[0] !== segment) return;
-    const { process, endpoint: { links } } = this;
-    const other = this.other!;
-    if (!links.carries(process.name, other.process.name)) return this.holdUp();
+    if (!this.links.carries(...this.link)) return this.holdUp();
     this.underWay.shift();
     this.hand(segment);
   }
@@ -171,20 +169,14 @@ export class SimSocket implements Socket {
 
   /** Repeats with growing pauses until the link carries again; then everything arrives at once. */
   private holdUp(): void {
-    const { process, endpoint: { links } } = this;
-    const other = this.other!;
     if (this.state === "dead") return this.drop();
     this.repeatMs = Math.min(10_000, Math.max(REPEAT_MS, 2 * this.repeatMs));
-    process.scheduler.after(
-      this.repeatMs,
-      `repeat ${linkOf(process.name, other.process.name)}`,
-      () => {
-        if (this.underWay.length === 0 || this.failure !== null) return;
-        if (!links.carries(process.name, other.process.name)) return this.holdUp();
-        this.repeatMs = 0;
-        for (const segment of this.underWay.splice(0)) this.hand(segment);
-      },
-    );
+    this.process.scheduler.after(this.repeatMs, `repeat ${linkOf(...this.link)}`, () => {
+      if (this.underWay.length === 0 || this.failure !== null) return;
+      if (!this.links.carries(...this.link)) return this.holdUp();
+      this.repeatMs = 0;
+      for (const segment of this.underWay.splice(0)) this.hand(segment);
+    });
   }
 
   private drop(): void {
@@ -209,12 +201,10 @@ export class SimSocket implements Socket {
   }
 
   private sendReset(): void {
-    const { process, endpoint: { links } } = this;
+    const { process, links, link } = this;
     const other = this.other!;
-    const delayMs = links.delayMs(process.name, other.process.name);
-    process.scheduler.after(delayMs, `reset ${linkOf(process.name, other.process.name)}`, () => {
-      if (other.state !== "open" || other.failure !== null) return;
-      if (!links.carries(process.name, other.process.name)) return;
+    process.scheduler.after(links.delayMs(...link), `reset ${linkOf(...link)}`, () => {
+      if (other.state !== "open" || other.failure !== null || !links.carries(...link)) return;
       other.failure = reset("reset");
       other.drop();
       other.process.deliver("reset", () => other.rejectWaiting(other.failure!));
@@ -232,12 +222,9 @@ export class SimSocket implements Socket {
     if (this.writing === null || this.state !== "open" || this.room() <= 0) return;
     this.process.deliver("writable", () => {
       const { writing } = this;
-      const room = this.room();
-      if (writing === null || room <= 0) return;
+      if (writing === null || this.room() <= 0) return;
       this.writing = null;
-      const count = Math.min(room, writing.bytes.length);
-      this.transmit(writing.bytes.subarray(0, count), false);
-      writing.wanted.resolve(count);
+      writing.wanted.resolve(this.transmitPart(writing.bytes));
     });
   }
 
@@ -250,9 +237,8 @@ export class SimSocket implements Socket {
 
   /** Moves arrived bytes into a reader's buffer. */
   private take(into: Uint8Array): number {
-    const { endpoint } = this;
     const there = Math.min(into.length, this.inboxBytes);
-    const wanted = endpoint.links.chops() ? endpoint.random.between(1, there) : there;
+    const wanted = this.links.chops() ? this.random.between(1, there) : there;
     let count = 0;
     while (count < wanted) {
       const part = this.inbox[0];
@@ -267,5 +253,3 @@ export class SimSocket implements Socket {
     return count;
   }
 }
-
-const EMPTY = new Uint8Array(0);

@@ -109,21 +109,15 @@ export async function simulate(seed: number, overrides: SimOverrides = {}): Prom
     steps: scheduler.steps,
     virtualMs: Math.round(scheduler.nowMs),
     kinds: plan.kinds,
-    faultsFired: simulation.faultsFired,
+    faultsFired: simulation.injector.report(),
     operations: simulation.operations,
   });
   const rejections = new Rejections();
-  const failed = (error: unknown) => {
-    if (error instanceof BrokenInvariant) return result("invariant", error.message);
-    if (error instanceof NoProgress) return result("no_progress", error.message);
-    return result("crash", error instanceof Error ? error.stack ?? "" : String(error));
-  };
-  try {
-    await simulation.run();
-  } catch (error) {
-    await rejections.end();
-    return failed(error);
-  }
+  const thrown = await simulation.run().catch((error: unknown) => error ?? String(error));
   const rejection = await rejections.end();
-  return rejection === undefined ? result("ok", "") : failed(rejection);
+  const error = thrown ?? rejection;
+  if (error === undefined) return result("ok", "");
+  if (error instanceof BrokenInvariant) return result("invariant", error.message);
+  if (error instanceof NoProgress) return result("no_progress", error.message);
+  return result("crash", error instanceof Error ? error.stack ?? "" : String(error));
 }

@@ -22,8 +22,8 @@ export abstract class Simulation<Options, Fault> {
   /** Resolves when everything was done and checked. */
   abstract run(): Promise<void>;
 
-  /** How often each kind of fault happened. */
-  abstract get faultsFired(): Record<string, number>;
+  /** Its report has how often each kind of fault happened. */
+  abstract readonly injector: { report(): Record<string, number> };
 
   abstract get operations(): Operations;
 
@@ -48,9 +48,7 @@ export abstract class Simulation<Options, Fault> {
   /** Lets time pass until a promise is settled. */
   protected async wait<T>(what: string, promise: Promise<T>): Promise<T> {
     let settled = false;
-    const done = () => {
-      settled = true;
-    };
+    const done = () => settled = true;
     promise.then(done, done);
     await this.demand(what, () => settled);
     return await promise;

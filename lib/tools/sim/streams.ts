@@ -15,10 +15,9 @@
 import { TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { Listener, Socket, Sockets } from "../../consensus/net/socket.ts";
-import { linkOf } from "./link_faults.ts";
-import type { Links } from "./links.ts";
+import { linkOf, type Links } from "./links.ts";
 import type { SimProcess } from "./process.ts";
-import { type Endpoint, reset, SimSocket } from "./sim_socket.ts";
+import { reset, SimSocket } from "./sim_socket.ts";
 
 /** Pauses before a connection attempt is repeated; the attempt fails after the last. */
 const CONNECT_PAUSES_MS = [1_000, 2_000, 4_000, 8_000];
@@ -46,9 +45,8 @@ class SimListener implements Listener {
     if (this.closed) return;
     this.closed = true;
     this.onClose();
-    const waiting = this.waiting;
+    this.waiting?.reject(new Error("the listener was closed"));
     this.waiting = null;
-    waiting?.reject(new Error("the listener was closed"));
     for (const socket of this.backlog.splice(0)) socket.close();
   }
 
@@ -81,11 +79,6 @@ export class SimStreams {
     };
   }
 
-  /** @internal A socket of a living process was closed. */
-  forget(socket: SimSocket): void {
-    this.sockets.get(socket.process)?.delete(socket);
-  }
-
   private listen(process: SimProcess, address: string): Listener {
     if (this.listening.has(address)) {
       throw new TrilogError("invalid_argument", `Cannot listen on ${address}: it is in use`);
@@ -110,7 +103,7 @@ export class SimStreams {
     wanted: PromiseWithResolvers<Socket>,
     tries: number,
   ): void {
-    const host = hostOf(address);
+    const host = address.slice(0, address.lastIndexOf(":"));
     const { links } = this;
     const { scheduler } = process;
     const leaveMs = process.nowMs - scheduler.nowMs;
@@ -129,31 +122,22 @@ export class SimStreams {
       if (listener === undefined) {
         const refused = () => process.deliver("refused", () => wanted.reject(reset("refused")));
         scheduler.after(backMs, `refuse ${process.name}`, refused);
-      } else this.established(process, listener, backMs, wanted);
+        return;
+      }
+      const [here, there] = [this.newSocket(process), this.newSocket(listener.process)];
+      here.join(there);
+      there.join(here);
+      listener.push(there);
+      const connected = () => process.deliver("connected", () => wanted.resolve(here));
+      scheduler.after(backMs, `connected ${process.name}`, connected);
     };
     const delayMs = leaveMs + links.delayMs(process.name, host);
     scheduler.after(delayMs, `connect ${linkOf(process.name, host)}`, arrive);
   }
 
-  private established(
-    process: SimProcess,
-    listener: SimListener,
-    backMs: number,
-    wanted: PromiseWithResolvers<Socket>,
-  ): void {
-    const here = this.newSocket(process);
-    const there = this.newSocket(listener.process);
-    here.join(there);
-    there.join(here);
-    listener.push(there);
-    process.scheduler.after(backMs, `connected ${process.name}`, () => {
-      process.deliver("connected", () => wanted.resolve(here));
-    });
-  }
-
   private newSocket(process: SimProcess): SimSocket {
-    const endpoint: Endpoint = { process, links: this.links, random: this.random.fork() };
-    const socket = new SimSocket(endpoint, () => this.forget(socket));
+    const forget = () => this.sockets.get(process)?.delete(socket);
+    const socket: SimSocket = new SimSocket(process, this.links, this.random.fork(), forget);
     this.sockets.get(process)?.add(socket);
     return socket;
   }
@@ -167,8 +151,4 @@ export class SimStreams {
     for (const socket of this.sockets.get(process) ?? []) socket.abandon(powered);
     this.sockets.delete(process);
   }
-}
-
-function hostOf(address: string): string {
-  return address.slice(0, address.lastIndexOf(":"));
 }

@@ -88,22 +88,18 @@ export class TlaTrace {
     const sent = [...ready.messages, ...ready.messagesAfterSync].map(messageFields)
       .filter(({ mtype }) => mtype !== "Other");
     if (!mustSync && sent.length === 0) return;
-    const voted = hardState === null ? {} : { stored: [hardState.term, hardState.vote] };
-    const adopted = snapshot === null
-      ? {}
-      : { snapshot: [snapshot.last.index, snapshot.last.term] };
+    const voted = hardState && { stored: [hardState.term, hardState.vote] };
+    const adopted = snapshot && { snapshot: [snapshot.last.index, snapshot.last.term] };
     this.line({ event: "Ready", server, sequence, mustSync, ...voted, ...adopted, entries, sent });
   }
 
-  private line(fields: Fields): void {
-    const { event, ...rest } = fields;
+  private line({ event, ...rest }: Fields): void {
     this.write(JSON.stringify({ event, atMs: this.nowMs(), ...rest }));
   }
 }
 
 /** The specification's variables of one server, its log as the position of the last entry. */
-function variables(status: RaftStatus): Fields {
-  const { term, vote, role, commit, last } = status;
+function variables({ term, vote, role, commit, last }: RaftStatus): Fields {
   const state = role === "leader" ? "Leader" : role === "candidate" ? "Candidate" : "Follower";
   return {
     currentTerm: term,
@@ -147,8 +143,7 @@ function matters(input: Input, received: Fields | null): boolean {
 function inputFields(input: Input, message: Fields | null): Fields {
   if (message !== null) return { kind: "Receive", message };
   if (input.kind === "propose") {
-    const entry = { ...input, index: 0, term: 0, kind: EntryKind.command } as Entry;
-    return { kind: "ClientRequest", value: entryFields(entry)[1] };
+    return { kind: "ClientRequest", value: crc32c(input.data).toString(16) };
   }
   if (input.kind === "synced") return { kind: "Synced", sequence: input.sequence };
   return { kind: input.kind };

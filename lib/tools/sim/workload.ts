@@ -1,21 +1,76 @@
 /**
- * Customers of a system under sessions: they give commands and look, repeat under the same request
- * id what may be repeated, and record the answers. `session_audit.ts` holds that
- * against the log.
+ * Clients of a system under sessions: they send commands and reads, repeat a command under the same
+ * request id, and record the answers. `session_system.ts` compares those with the log.
  */
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { Index } from "../../consensus/raft/types.ts";
 import type { StateMachine } from "../../consensus/multiraft/state_machine.ts";
-import type { CommandWatch } from "./command_watch.ts";
+import type { CommandWatch, Noted } from "./command_watch.ts";
 import { type ClientHabits, PATIENT } from "./options.ts";
 import type { SimProcess } from "./process.ts";
-import type { Reach, SimClient } from "./system.ts";
-import type { Mutation, Read, WorkloadSpec } from "./workload_spec.ts";
+import type { Reach, ReplicaEnvironment, SimClient } from "./system.ts";
+import type { GroupService } from "../../consensus/node/group_service.ts";
 
 /** How often one mutation is tried at most. */
 const MOST_ATTEMPTS = 6;
+
+/** What clients ask, and the reference model that judges the answers. */
+export interface WorkloadSpec<Command, Question, Answer, Machine extends StateMachine> {
+  newMachine(): Machine;
+  newReference(): Reference<Command, Question, Answer>;
+  /** What a node does by itself beside answering. */
+  background(machine: Machine, environment: ReplicaEnvironment, service: GroupService): void;
+  /** The stored forms of the application. */
+  readonly app: {
+    encodeCommand(command: Command): Uint8Array;
+    decodeCommand(bytes: Uint8Array): Command | null;
+    encodeQuestion(question: Question): Uint8Array;
+    decodeAnswer(bytes: Uint8Array): Answer;
+  };
+  /** Null for a command that no client gave. */
+  requestIdOf(command: Command): string | null;
+  drawCommand(random: Prng, requestId: string): Command;
+  drawQuestion(random: Prng): Question;
+  /** A command and a question that a healed group must answer. */
+  proofCommand(random: Prng, requestId: string): Command;
+  readonly proofQuestion: Question;
+}
+
+/** What must follow from the commands of one group's log, by the simplest possible rules. */
+export interface Reference<Command, Question, Answer> {
+  /** Takes the next command of the log; `first`: its request id is new. */
+  enter(noted: Noted<Command>, first: boolean): void;
+  /** Indexes after which something may be otherwise than before, from 0, ascending. */
+  readonly pages: readonly Index[];
+  /** How an answer differs from the reference model, or null. `index`: of the request's first command. */
+  wrongAnswer(index: Index, command: Command, answer: Answer): string | null;
+  /** Whether an answer is true on the page of this number. */
+  isTrue(page: number, question: Question, answer: Answer): boolean;
+}
+
+/** A mutation and what became of it. */
+interface Mutation<Command, Answer> {
+  readonly requestId: string;
+  readonly command: Command;
+  /** Highest index in the group whose effect any client had seen when it began. */
+  readonly knownBefore: Index;
+  /** Acknowledged with an answer; refused: certainly not done; or the outcome is not known. */
+  outcome: "acknowledged" | "refused" | "unknown" | "under way";
+  answer: Answer | null;
+}
+
+/** A linearizable read and its answer. */
+export interface Read<Question, Answer> {
+  readonly question: Question;
+  readonly answer: Answer;
+  readonly knownBefore: Index;
+  /** How many reads at the group had been answered when this one began. */
+  readonly readsBefore: number;
+  /** Highest index applied anywhere when the answer arrived. */
+  readonly highestAfter: Index;
+}
 
 /** What the clients of one group share. */
 export interface GroupRecord<Command, Question, Answer> {
@@ -65,20 +120,18 @@ export class SessionClient<Command, Question, Answer> implements SimClient {
       return;
     }
     const count = habits.burst > 1 ? random.between(1, habits.burst) : 1;
-    const commands = Array.from({ length: count }, () => {
-      return this.mutate(group, this.newRequestId(), this.spec.drawCommand);
-    });
-    await Promise.all(commands);
+    await Promise.all(
+      Array.from({ length: count }, () => this.mutate(group, this.spec.drawCommand)),
+    );
   }
 
-  /** Ends after the operation under way. */
   stop(): void {
     this.stopping = true;
   }
 
   async prove(group: number): Promise<void> {
     const { proofCommand, proofQuestion } = this.spec;
-    while (!await this.mutate(group, this.newRequestId(), proofCommand));
+    while (!await this.mutate(group, proofCommand));
     while (!await this.look(group, proofQuestion));
   }
 
@@ -97,10 +150,10 @@ export class SessionClient<Command, Question, Answer> implements SimClient {
   /** Runs one command until it is answered or patience ends; true when it was acknowledged. */
   private async mutate(
     group: number,
-    requestId: string,
     draw: (random: Prng, requestId: string) => Command,
   ): Promise<boolean> {
     const record = this.records[group];
+    const requestId = `${this.process.name}-${++this.requests}`;
     const command = draw(this.random, requestId);
     const mutation: Mutation<Command, Answer> = {
       requestId,
@@ -124,12 +177,6 @@ export class SessionClient<Command, Question, Answer> implements SimClient {
     }
     mutation.outcome = mayHaveHappened ? "unknown" : "refused";
     return false;
-  }
-
-  /** A request id that no other client uses. */
-  private newRequestId(): string {
-    this.requests += 1;
-    return `${this.process.name}-${this.requests}`;
   }
 
   /** One call; a failure that a user may meet is returned, and the next call goes elsewhere. */

@@ -10,7 +10,7 @@ import type { Prng } from "../../../base/prng.ts";
 import { Producer } from "../../../queue/client/producer.ts";
 import type { Cluster } from "../../sim/cluster.ts";
 import { SimProcess } from "../../sim/process.ts";
-import { newObservations } from "../../sim/queue_audit.ts";
+import { PartitionObservations } from "../../sim/queue_audit.ts";
 import { Access, TOPIC } from "../../sim/queue_client.ts";
 import { LANGUAGES, type Request } from "./languages.ts";
 import type { Observer } from "./observer.ts";
@@ -42,7 +42,7 @@ export class LabClient {
     this.process = new SimProcess(cluster.scheduler, CLIENT);
     this.address = cluster.addresses[0];
     this.producer = system === "queue"
-      ? new Producer(new Access(this.process, [newObservations()], cluster, random), {})
+      ? new Producer(new Access(this.process, [new PartitionObservations()], cluster, random), {})
       : null;
   }
 

@@ -8,15 +8,11 @@ import type { Sockets } from "../../../consensus/net/socket.ts";
 import type { BatchRecord } from "../../../queue/batch/batch_reader.ts";
 import { Client } from "../../../queue/client/client.ts";
 import type { Consumer } from "../../../queue/client/consumer.ts";
-import type { Producer } from "../../../queue/client/producer.ts";
 import { SimClock } from "../clock.ts";
 import { SimProcess } from "../process.ts";
-import type { PartitionContent, Reference, SentMessage } from "./reference.ts";
+import type { PartitionContent, SentMessage } from "./reference.ts";
 import type { Deployment } from "./deployment.ts";
 import { identityFrom } from "./machine.ts";
-
-/** Time between two attempts of an operator. */
-const PAUSE_MS = 200;
 
 /** A process with a client of the deployment in it. */
 export class ClientProcess {
@@ -25,7 +21,7 @@ export class ClientProcess {
   readonly sockets: Sockets;
   readonly client: Client;
 
-  constructor(deployment: Deployment, readonly name: string, readonly random: Prng) {
+  constructor(readonly deployment: Deployment, readonly name: string, readonly random: Prng) {
     const { scheduler, streams, options: { turnMs } } = deployment;
     this.process = new SimProcess(scheduler, name);
     this.clock = new SimClock(this.process, { rate: 1, wallOffsetMs: 0, turnMs });
@@ -39,17 +35,16 @@ export class ClientProcess {
       sockets: this.sockets,
     });
   }
+}
 
-  /** Repeats an attempt until it is done, however long that takes: what fails or is refused may pass. */
-  async untilDone(attempt: () => Promise<boolean>): Promise<void> {
-    for (;;) {
-      try {
-        if (await attempt()) return;
-      } catch (thrown) {
-        toTrilogError(thrown);
-      }
-      await sleep(this.clock, PAUSE_MS);
-    }
+/** A client that works from its start until it is stopped, and whose process no fault ends. */
+export abstract class ClientProgram extends ClientProcess {
+  protected stopping = false;
+
+  abstract start(): void;
+
+  stop(): void {
+    this.stopping = true;
   }
 }
 
@@ -57,25 +52,15 @@ export class ClientProcess {
 const MOST_UNDER_WAY = 40;
 
 /** Sends messages at random moments and writes down what became of each. */
-export class ProducerProgram {
-  private readonly producer: Producer;
-  private stopping = false;
+export class ProducerProgram extends ClientProgram {
+  private readonly producer = this.client.producer({
+    batchBytes: this.random.pick([200, 2_000, 65_536]),
+    deliveryMs: this.random.pick([3_000, 120_000, 120_000]),
+    lingerMs: this.random.pick([0, 5]),
+  });
   private messages = 0;
   private underWay = 0;
   private burstEndsMs = 0;
-
-  constructor(
-    private readonly environment: ClientProcess,
-    private readonly deployment: Deployment,
-    private readonly reference: Reference,
-  ) {
-    const { random, client } = environment;
-    this.producer = client.producer({
-      batchBytes: random.pick([200, 2_000, 65_536]),
-      deliveryMs: random.pick([3_000, 120_000, 120_000]),
-      lingerMs: random.pick([0, 5]),
-    });
-  }
 
   get busy(): boolean {
     return this.underWay > 0;
@@ -88,7 +73,7 @@ export class ProducerProgram {
 
   start(): void {
     if (this.stopping) return;
-    const { random, process } = this.environment;
+    const { random, process } = this;
     const { messageEveryMs, burstMs, lullMs } = this.deployment.options;
     let waitMs = random.between(1, 2 * messageEveryMs);
     // Groups come to rest only where nothing is sent for a while.
@@ -104,16 +89,12 @@ export class ProducerProgram {
     });
   }
 
-  stop(): void {
-    this.stopping = true;
-  }
-
   /** One message more; resolves when its fate is known. */
   async send(topic: string, partition?: number): Promise<SentMessage> {
-    const { random, name } = this.environment;
+    const { random, name, deployment: { reference, scheduler } } = this;
     this.messages += 1;
     const value = `${name}-${this.messages}${"x".repeat(random.below(200))}`;
-    const sent = this.reference.noteSent(name, topic, value, this.deployment.scheduler.nowMs);
+    const sent = reference.noteSent(name, topic, value, scheduler.nowMs);
     this.underWay += 1;
     const key = random.chance(0.5) ? utf8(`k${random.below(5)}`) : null;
     const place = partition === undefined ? {} : { partition };
@@ -186,15 +167,6 @@ export abstract class Seat {
 export const GROUP = "readers";
 
 export class ConsumerSeat extends Seat {
-  constructor(
-    deployment: Deployment,
-    name: string,
-    random: Prng,
-    private readonly reference: Reference,
-  ) {
-    super(deployment, name, random);
-  }
-
   protected override launch(environment: ClientProcess, topics: string[]): Consumer {
     const consumer = environment.client.consumer(GROUP, topics, {
       from: "earliest",
@@ -212,34 +184,21 @@ export class ConsumerSeat extends Seat {
       const message = await consumer.next();
       if (message === null) return;
       const { topic, partition, offset, value } = message;
-      this.reference.noteDelivery(GROUP, topic, partition, offset, textOf(value!));
+      this.deployment.reference.noteDelivery(GROUP, topic, partition, offset, textOf(value!));
     }
   }
 }
 
 /** Reads partitions from random offsets on, from time to time: old messages must still be there, too. */
-export class ReaderProgram {
+export class ReaderProgram extends ClientProgram {
   failure: unknown = null;
-  private stopping = false;
-
-  constructor(
-    private readonly environment: ClientProcess,
-    private readonly deployment: Deployment,
-    private readonly reference: Reference,
-  ) {}
 
   start(): void {
-    this.run().catch((thrown) => {
-      this.failure ??= thrown;
-    });
-  }
-
-  stop(): void {
-    this.stopping = true;
+    this.run().catch((thrown) => this.failure ??= thrown);
   }
 
   private async run(): Promise<void> {
-    const { random, clock } = this.environment;
+    const { random, clock } = this;
     while (!this.stopping) {
       await sleep(clock, random.between(1, LONGEST_READER_PAUSE_MS));
       const topic = random.pick(this.deployment.options.topics);
@@ -253,7 +212,7 @@ export class ReaderProgram {
   }
 
   private async read(topic: string, partition: number): Promise<void> {
-    const { client, random, name } = this.environment;
+    const { client, random, name } = this;
     const start = await client.offset(topic, partition, "earliest");
     const end = await client.offset(topic, partition, "latest");
     const from = random.chance(0.5) ? start : random.between(start, end);
@@ -261,7 +220,7 @@ export class ReaderProgram {
     while (reader.offset < end && !this.stopping) {
       const { records } = await reader.next();
       for (const { offset, value } of records) {
-        this.reference.noteDelivery(name, topic, partition, offset, textOf(value!));
+        this.deployment.reference.noteDelivery(name, topic, partition, offset, textOf(value!));
       }
     }
   }

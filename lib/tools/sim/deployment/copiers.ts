@@ -20,7 +20,7 @@ import { BrokenInvariant } from "../oracle.ts";
 import { type ClientProcess, readAll, Seat } from "./clients.ts";
 import { type Deployment, numbered } from "./deployment.ts";
 import type { TopicPlan } from "./options.ts";
-import type { PartitionContent } from "./reference.ts";
+import type { ScannedPartition } from "./reference.ts";
 
 /** Where they write to. */
 export const COPIES: TopicPlan = { name: "copies", partitions: 2, retentionBytes: 0 };
@@ -146,12 +146,8 @@ export class Copiers {
    * Resolves when each message of a partition that is kept has its copies. Throws `BrokenInvariant` where one
    * has several, or a transaction is there in part.
    */
-  async finish(
-    environment: ClientProcess,
-    place: string,
-    groupId: string,
-    { values }: PartitionContent,
-  ): Promise<void> {
+  async finish(environment: ClientProcess, scanned: ScannedPartition): Promise<void> {
+    const { topic, partition, groupId, values } = scanned;
     for (;;) {
       for (const { failure } of this.seats) if (failure !== null) throw failure;
       const copies = await this.read(environment);
@@ -159,7 +155,7 @@ export class Copiers {
       const startOffset = this.deployment.startOffset(groupId);
       const found = new Set(copies[0].map(({ source }) => source));
       const isDone = [...values.keys()].every((offset) =>
-        offset < startOffset || found.has(`${place}/${offset}`)
+        offset < startOffset || found.has(`${topic}/${partition}/${offset}`)
       );
       if (isDone && isWhole) return;
       await sleep(environment.clock, AGAIN_MS);

@@ -15,6 +15,7 @@ import type { DeploymentOptions, Growth } from "./options.ts";
 import { BrokerMachine, ManagerMachine, ServerMachine } from "./servers.ts";
 import { Oracles } from "./watched_host.ts";
 import { BrokenInvariant } from "../oracle.ts";
+import { Reference } from "./reference.ts";
 
 /** Servers of a new deployment are started within this time. */
 const FIRST_START_MS = 300;
@@ -24,6 +25,8 @@ export class Deployment extends World<Machine> implements Surroundings {
   readonly links: Links;
   readonly streams: SimStreams;
   readonly oracles = new Oracles();
+  /** What its clients did, and what they were answered. */
+  readonly reference = new Reference();
   /** The first managers. */
   readonly managers: readonly (ManagerMachine | ServerMachine)[];
   /** Managers that take the places of others, or took them. */
@@ -32,9 +35,8 @@ export class Deployment extends World<Machine> implements Surroundings {
 
   /** Groups of which a fault may have damaged a replica. */
   readonly damagedGroups = new Set<string>();
-  private readonly twoVoters = new TwoVoters((group) =>
-    this.damagedGroups.has(group) || this.machines.some(({ damaged }) => damaged.has("*"))
-  );
+  /** Groups that have had three voters or more. */
+  private readonly hadThree = new Set<string>();
 
   constructor(scheduler: Scheduler, readonly options: DeploymentOptions, random: Prng) {
     super(scheduler, random);
@@ -57,8 +59,8 @@ export class Deployment extends World<Machine> implements Surroundings {
     const { brokers, spares, racks } = this.options;
     return numbered(letter, brokers + spares).map((name, at) => {
       const number = at + 1;
-      const rack = racks === 0 ? "" : `r${number % racks}`;
-      const broker = new Kind(name, addressOf(name), this, this.random.fork(), rack);
+      const broker = new Kind(name, addressOf(name), this, this.random.fork());
+      if (racks > 0) broker.rack = `r${number % racks}`;
       if (number > members) {
         broker.part = "spare";
         broker.maxLevel = HIGHEST_LEVEL;
@@ -128,7 +130,7 @@ export class Deployment extends World<Machine> implements Surroundings {
 
   protected override recover(machine: Machine, error: unknown, againMs: number): boolean {
     const code = error instanceof TrilogError ? error.code : null;
-    if (code !== null && MAY_END.includes(code)) {
+    if (code === "disk_failed" || code === "disk_full") {
       this.events.add(`ended by ${code}`);
       this.startLater(machine, againMs);
     } else if (code === "unsupported_version" && machine.maxLevel < HIGHEST_LEVEL) {
@@ -171,15 +173,25 @@ export class Deployment extends World<Machine> implements Surroundings {
     for (const machine of machines) {
       for (const replica of machine.replicas()) {
         this.oracles.of(replica.group).check(replica);
-        if (this.options.growth !== null) this.twoVoters.check(replica);
+        if (this.options.growth !== null) this.checkVoters(replica);
       }
     }
     this.oracles.throwIfBroken();
   }
-}
 
-/** Codes of errors that faults explain; a supervisor starts the process again. */
-const MAY_END = ["disk_failed", "disk_full"];
+  /**
+   * Among servers no group has two voters: the loss of either would stop both. The exception is a group of
+   * three with a damaged replica, whose vote was gone before the group let it go.
+   */
+  private checkVoters({ group, raft: { membership: { voters } } }: Replica): void {
+    if (voters.length > 2) this.hadThree.add(group);
+    if (voters.length !== 2) return;
+    const mayBeDamaged = this.damagedGroups.has(group) ||
+      this.machines.some(({ damaged }) => damaged.has("*"));
+    if (this.hadThree.has(group) && mayBeDamaged) return;
+    throw new BrokenInvariant(`group ${group} has two voters: ${voters.join(" and ")}`);
+  }
+}
 
 /** Names such as `b1`, `b2`. */
 export function numbered(letter: string, count: number): string[] {
@@ -188,21 +200,4 @@ export function numbered(letter: string, count: number): string[] {
 
 function addressOf(name: string): string {
   return `${name}:${PORT}`;
-}
-
-/**
- * Among servers no group has two voters: the loss of either would stop both. The exception is a group of
- * three with a damaged replica, whose vote was gone before the group let it go.
- */
-class TwoVoters {
-  private readonly hadThree = new Set<string>();
-
-  constructor(private readonly mayBeDamaged: (group: string) => boolean) {}
-
-  /** Throws `BrokenInvariant`. */
-  check({ group, raft: { membership: { voters } } }: Replica): void {
-    if (voters.length > 2) this.hadThree.add(group);
-    if (voters.length !== 2 || (this.hadThree.has(group) && this.mayBeDamaged(group))) return;
-    throw new BrokenInvariant(`group ${group} has two voters: ${voters.join(" and ")}`);
-  }
 }

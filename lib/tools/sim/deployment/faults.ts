@@ -223,7 +223,7 @@ function draw(
   atMs: number,
   options: DeploymentOptions,
 ): DeploymentFault {
-  const { managers, brokers, consumers, electionTimeoutMs } = options;
+  const { managers, brokers, producers, consumers, electionTimeoutMs } = options;
   const node = random.below(managers + brokers);
   const forMs = random.between(10, 4 * electionTimeoutMs);
   switch (kind) {
@@ -266,24 +266,15 @@ function draw(
       const how = random.pick(["kill", "power"] as const);
       return { kind, atMs, node, leaderOf, operation, skip, how, forMs };
     }
-    default:
-      return drawShared(random, kind, atMs, node, options);
+    // Faults that hosts of groups have as well.
+    default: {
+      // Clients may reach a server that the others do not: it then takes what it cannot commit.
+      const onLinks = (kind === "partition" || kind === "clog") && random.chance(0.5);
+      const nodes = managers + brokers + (onLinks ? producers + consumers : 0);
+      const sizes = { nodes, groups: MANY, electionTimeoutMs, victims: 1 };
+      return drawFault(random, kind, atMs, node, sizes) as DeploymentFault;
+    }
   }
-}
-
-/** Faults that hosts of groups have as well. */
-function drawShared(
-  random: Prng,
-  kind: Exclude<keyof SharedFields, Apart>,
-  atMs: number,
-  node: number,
-  { managers, brokers, producers, consumers, electionTimeoutMs }: DeploymentOptions,
-): DeploymentFault {
-  // Clients may reach a server that the others do not: it then takes what it cannot commit.
-  const onLinks = (kind === "partition" || kind === "clog") && random.chance(0.5);
-  const nodes = managers + brokers + (onLinks ? producers + consumers : 0);
-  const shape = { nodes, groups: MANY, electionTimeoutMs, victims: 1 };
-  return drawFault(random, kind, atMs, node, shape) as DeploymentFault;
 }
 
 /** Groups, topics and partitions are chosen by a number below this, modulo what there is. */

@@ -67,13 +67,9 @@ export class GoodCopies {
    * before its new identity was registered.
    */
   private lostMembers(group: string): number {
-    const { metadata, machines } = this.deployment;
-    const placed = metadata?.partitionOf(group.slice(0, group.lastIndexOf("@")));
-    if (placed === undefined) return 0;
-    const { voters, founders } = placed.topic.partitions[placed.partition];
-    const members = voters.length > 0 ? voters : founders;
+    const { machines } = this.deployment;
     const there = new Set(machines.map(({ lastReplicaId }) => lastReplicaId));
-    return members.filter((id) => !there.has(id)).length;
+    return this.recordedMembers(group)?.filter((id) => !there.has(id)).length ?? 0;
   }
 
   private mayLose(group: string): number {
@@ -82,7 +78,7 @@ export class GoodCopies {
 
   /** How many replicas of a group vote, as far as that is certain: of a recovered one, at first one. */
   private voters(group: string): number {
-    const { options, metadata } = this.deployment;
+    const { options } = this.deployment;
     const led = this.deployment.leader(group)?.replica.raft;
     // While they grow from one to three, the first is the only one that is certain.
     if (options.growth !== null && (led === undefined || led.membership.outgoing.length > 0)) {
@@ -91,15 +87,16 @@ export class GoodCopies {
     if (group === METADATA_GROUP) {
       return options.growth === null ? options.managers : led!.membership.voters.length;
     }
-    const placed = metadata?.partitionOf(group.slice(0, group.lastIndexOf("@")));
-    const partition = placed?.topic.partitions[placed.partition];
-    const recorded = partition === undefined || partition.voters.length === 0
-      ? partition?.founders
-      : partition.voters;
-    const counts = [recorded, led?.membership.voters].flatMap((voters) =>
-      voters === undefined ? [] : voters.length
-    );
-    return Math.min(limits.partitionReplicas, ...counts);
+    const counts = [this.recordedMembers(group)?.length, led?.membership.voters.length];
+    return Math.min(limits.partitionReplicas, ...counts.filter((count) => count !== undefined));
+  }
+
+  /** The voters of a partition as the managers know them, or its founders before that. */
+  private recordedMembers(group: string): readonly string[] | undefined {
+    const placed = this.deployment.metadata?.partitionOf(group.slice(0, group.lastIndexOf("@")));
+    if (placed === undefined) return undefined;
+    const { voters, founders } = placed.topic.partitions[placed.partition];
+    return voters.length > 0 ? voters : founders;
   }
 
   private isRepaired({ machine, group, lives, replicaId }: Damage): boolean {

@@ -1,4 +1,4 @@
-/** When a healed deployment is well again, and what it reads like while it is not. */
+/** When a healed deployment is well again, and what it looks like while it is not. */
 
 import { raftGroup } from "../../../queue/broker/hosting_notes.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
@@ -44,7 +44,7 @@ function managerComplaints(deployment: Deployment): string[] {
   const moved = managers.findIndex(({ address }, at) => known[at] !== address);
   if (moved >= 0) return [`${managers[moved].name} is known at ${known[moved]}`];
   const replicas = managers.map((manager) => manager.replica(METADATA_GROUP));
-  return levelComplaint(leader, replicas) ?? [];
+  return levelComplaints(leader, replicas);
 }
 
 function brokerComplaints(deployment: Deployment): string[] {
@@ -76,7 +76,7 @@ function partitionComplaints(deployment: Deployment): string[] {
       const replicas = partition.replicas.map((id) =>
         deployment.brokers.find(({ replicaId }) => replicaId === id)?.host?.replica(group)
       );
-      return levelComplaint(leader, replicas) ?? [];
+      return levelComplaints(leader, replicas);
     })
   );
   const tombstones = metadata?.tombstones.size ?? 0;
@@ -96,11 +96,8 @@ function membersComplaint(
 }
 
 /** All replicas have applied everything that the leader's log holds. */
-function levelComplaint(
-  leader: Replica,
-  replicas: readonly (Replica | undefined)[],
-): string[] | null {
+function levelComplaints(leader: Replica, replicas: readonly (Replica | undefined)[]): string[] {
   const end = leader.status().last.index;
   const behind = replicas.filter((replica) => replica?.appliedIndex !== end).length;
-  return behind === 0 ? null : [`${leader.group}: ${behind} replicas are not at ${end}`];
+  return behind === 0 ? [] : [`${leader.group}: ${behind} replicas are not at ${end}`];
 }

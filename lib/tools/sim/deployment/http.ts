@@ -61,12 +61,8 @@ async function send(
   const body = utf8(text);
   const lines = Object.entries({ ...headers, "content-length": String(body.length) })
     .map(([name, value]) => `${name}: ${value}`);
-  for (
-    let rest = concatBytes([utf8([first, ...lines].join("\r\n") + BLANK), body]);
-    rest.length > 0;
-  ) {
-    rest = rest.subarray(await socket.write(rest));
-  }
+  let rest = concatBytes([utf8([first, ...lines].join("\r\n") + BLANK), body]);
+  while (rest.length > 0) rest = rest.subarray(await socket.write(rest));
 }
 
 /** One message; rejects where the stream ends before it does. */

@@ -29,7 +29,7 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault, Machine> 
   }
 
   override heal(): void {
-    this.deployment.links.setQuality(goodLinks);
+    this.deployment.links.quality = goodLinks;
     super.heal();
   }
 
@@ -121,14 +121,13 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault, Machine> 
   private setCrashPoint(machine: Machine, fault: DeploymentFault<"crash_point">): boolean {
     if (!machine.running) return false;
     const { operation, skip, how, forMs } = fault;
-    machine.setCrashPoint({
-      operation,
-      skip,
-      strike: (operation) => {
-        this.fired.add(`crash after ${operation}`);
-        this.deployment.crash(machine, how, forMs);
-      },
-    });
+    let passed = 0;
+    machine.crashPoint = (done) => {
+      if ((operation !== null && operation !== done) || passed++ < skip) return;
+      machine.crashPoint = null;
+      this.fired.add(`crash after ${done}`);
+      this.deployment.crash(machine, how, forMs);
+    };
     return true;
   }
 

@@ -82,29 +82,28 @@ export class LostMajorities {
   /** Without these two no leader can be elected, whatever the others hold. */
   private loseTwoOf(
     { voters, outgoing }: Membership,
-    { topic, partition, group }: SoundPartition,
+    found: SoundPartition,
     { lost, forMs }: LostMove,
   ): boolean {
+    const { group } = found;
     const halves = [voters, outgoing].filter((half) => half.length === limits.partitionReplicas);
     if (halves.length === 0 || this.copies.isHurt(group)) return false;
     const half = halves[lost % halves.length];
     const survivor = half[Math.floor(lost / halves.length) % half.length];
     const machines = half.filter((id) => id !== survivor).map((id) => this.hostOf(id, group));
     if (!machines.every((machine) => machine !== undefined)) return false;
-    this.lose(machines, group, forMs);
-    this.operator.recover({ topic, partition, group });
+    this.lose(machines, found, forMs);
     return true;
   }
 
   private loseAllBut(found: SoundPartition, { survivor, forMs }: RecoverFault): boolean {
-    const { machines, group, topic, partition } = found;
-    const kept = machines[survivor % machines.length];
-    this.lose(machines.filter((machine) => machine !== kept), group, forMs);
-    this.operator.recover({ topic, partition, group });
+    this.lose(found.machines.toSpliced(survivor % found.machines.length, 1), found, forMs);
     return true;
   }
 
-  private lose(machines: readonly Machine[], group: string, forMs: number): void {
+  /** The operator begins to recover the partition at once. */
+  private lose(machines: readonly Machine[], partition: PartitionGroup, forMs: number): void {
+    const { group } = partition;
     const { copies, deployment } = this;
     for (const machine of machines) {
       const directory = machine.storedGroups().find(({ identity }) => identity?.group === group)
@@ -114,6 +113,7 @@ export class LostMajorities {
       copies.note(machine, group);
       deployment.startLater(machine, forMs);
     }
+    this.operator.recover(partition);
   }
 
   private hostOf(id: ReplicaId, group: string): Machine | undefined {
@@ -123,9 +123,7 @@ export class LostMajorities {
   }
 
   /** Null where the partition has other replicas than three sound ones that are settled. */
-  private soundPartition(
-    fault: { readonly topic: number; readonly partition: number },
-  ): SoundPartition | null {
+  private soundPartition(fault: RecoverFault | LostMove): SoundPartition | null {
     const { deployment, copies } = this;
     const topics = deployment.metadata?.sortedTopics() ?? [];
     if (topics.length === 0) return null;

@@ -19,15 +19,10 @@ import type { CrashKind } from "../disk.ts";
 import { lostByWrite } from "../journal_audit.ts";
 import type { Links } from "../links.ts";
 import { frameText } from "../frame_text.ts";
-import {
-  type AttemptHook,
-  type DiskOperation,
-  type OperationHook,
-  ProcessDisk,
-} from "../process_disk.ts";
+import { type AttemptHook, type OperationHook, processDisk } from "../process_disk.ts";
 import { type MachineWorld, SimMachine } from "../sim_machine.ts";
 import type { SimStreams } from "../streams.ts";
-import { SubDisk } from "../sub_disk.ts";
+import { subDisk } from "../sub_disk.ts";
 import type { DeploymentOptions } from "./options.ts";
 import { type Oracles, WatchedHost } from "./watched_host.ts";
 
@@ -55,15 +50,6 @@ export interface Program {
   stop(): Promise<void>;
 }
 
-/** An end of a process that waits for one of its disk operations. */
-export interface CrashPoint {
-  /** Only operations of this kind count; null: of any. */
-  readonly operation: DiskOperation | null;
-  /** So many are let pass. */
-  readonly skip: number;
-  readonly strike: (operation: DiskOperation, path: string) => void;
-}
-
 export abstract class Machine extends SimMachine {
   private program: Program | null = null;
   /** Groups that a fault may have damaged, and `*` for everything on the disk. */
@@ -88,8 +74,8 @@ export abstract class Machine extends SimMachine {
   beforeOperation: AttemptHook | null = null;
   /** The highest level that its next process knows. */
   maxLevel: number;
-  private crashPoint: CrashPoint | null = null;
-  private passed = 0;
+  /** Called after `onOperation`, until the process ends: it ends the process at one of them. */
+  crashPoint: OperationHook | null = null;
 
   constructor(
     name: string,
@@ -148,10 +134,10 @@ export abstract class Machine extends SimMachine {
 
   /** The groups on its disk, with paths from the disk's root. */
   storedGroups(): GroupDirectory[] {
-    return this.roots.flatMap((root) => {
-      const disk = new SubDisk(this.disk, root);
-      return listGroups(disk).map((group) => ({ ...group, directory: disk.at(group.directory) }));
-    });
+    return this.roots.flatMap((root) =>
+      listGroups(subDisk(this.disk, root))
+        .map((group) => ({ ...group, directory: joinPath(root, group.directory) }))
+    );
   }
 
   /** What the data directories have in `path`, with paths from the disk's root. */
@@ -167,6 +153,10 @@ export abstract class Machine extends SimMachine {
     const process = this.newProcess();
     links.setUp(this.name, true);
     const sockets = streams.socketsOf(process);
+    const done: OperationHook = (operation, path) => {
+      this.onOperation?.(operation, path);
+      this.crashPoint?.(operation, path);
+    };
     try {
       this.program = this.launch({
         heartbeatMs,
@@ -175,11 +165,11 @@ export abstract class Machine extends SimMachine {
         listen: this.address,
         token: "",
         maxLevel: this.maxLevel,
-        disk: new ProcessDisk(
+        disk: processDisk(
           this.disk,
           process,
-          (operation, path) => this.did(operation, path),
-          (operation, path) => this.beforeOperation?.(operation, path),
+          done,
+          (...attempt) => this.beforeOperation?.(...attempt),
         ),
         clock: this.clock,
         random: this.random.fork(),
@@ -194,8 +184,7 @@ export abstract class Machine extends SimMachine {
             promised: () => this.promised(),
             sending: (to, group, body) => this.noteFrame(to, group, body),
             mayHaveRotted: (group) => this.rotted.has("*") || this.rotted.has(group),
-            opened: (group) => this.lives.set(group, this.lives.get(group) ?? 0),
-            begunBlank: (group) => this.lives.set(group, (this.lives.get(group) ?? 0) + 1),
+            lives: this.lives,
           }),
       });
       this.lastReplicaId = this.program.server.directory.replicaId;
@@ -234,16 +223,9 @@ export abstract class Machine extends SimMachine {
     if (process.alive) this.stop("kill");
   }
 
-  /** Has the process end at one of its next disk operations. */
-  setCrashPoint(point: CrashPoint): void {
-    this.crashPoint = point;
-    this.passed = 0;
-  }
-
   /** A server of an earlier build is replaced, too. */
   override heal(): void {
-    this.afterPromise(null);
-    this.crashPoint = null;
+    this.onPromise = this.crashPoint = null;
     super.heal();
     if (this.maxLevel >= HIGHEST_LEVEL) return;
     this.maxLevel = HIGHEST_LEVEL;
@@ -259,16 +241,6 @@ export abstract class Machine extends SimMachine {
 
   protected override unload(): void {
     this.program = null;
-  }
-
-  private did(operation: DiskOperation, path: string): void {
-    this.onOperation?.(operation, path);
-    const point = this.crashPoint;
-    if (point === null || (point.operation !== null && point.operation !== operation)) return;
-    this.passed += 1;
-    if (this.passed <= point.skip) return;
-    this.crashPoint = null;
-    point.strike(operation, path);
   }
 
   /** Where a run is traced, every frame that leaves is part of the trace. */

@@ -9,19 +9,12 @@ import { goodLinks, type LinkQuality } from "../links.ts";
 /** Silence after which a server that lost its disk gets its name back at another address. */
 const TAKEOVER_MS = 10_000;
 
-/** Gives upgrades a source of their own; so chosen that seeds with a regression test are as they were. */
+// Salts of random sources that are apart from the seed's main one. Those of upgrades and work groups
+// are so chosen that seeds with a regression test are as they were.
 export const UPGRADE_SALT = 0x100d2;
-
-/** The same for clients of other protocols. */
-const CLIENTS_SALT = 0x4a7f1;
-
-/** The same for transactions. */
-const COPIERS_SALT = 0x7c0f2;
-
-/** The same for work groups; so chosen that seeds with a regression test have none. */
 export const WORK_SALT = 0x300c7;
-
-/** The same for servers that grow. */
+const CLIENTS_SALT = 0x4a7f1;
+const COPIERS_SALT = 0x7c0f2;
 const GROWTH_SALT = 0x5e27e;
 
 export interface TopicPlan {

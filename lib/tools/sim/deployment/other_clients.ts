@@ -2,15 +2,14 @@
 
 import { utf8 } from "../../../base/bytes.ts";
 import { sleep } from "../../../base/clock.ts";
-import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { TrilogError } from "../../../base/errors.ts";
 import { Retry, within } from "../../../base/retry.ts";
 import { BatchBuilder } from "../../../queue/batch/batch_writer.ts";
 import { RemoteCluster } from "../../../queue/kafka/remote/cluster.ts";
 import { RemoteProducer } from "../../../queue/kafka/remote/producer.ts";
-import type { ClientProcess } from "./clients.ts";
-import type { Deployment } from "./deployment.ts";
+import { ClientProgram } from "./clients.ts";
 import { post } from "./http.ts";
-import type { Reference, SentMessage } from "./reference.ts";
+import type { SentMessage } from "./reference.ts";
 
 /** Longest time for a message's fate. */
 export const PATIENCE_MS = 60_000;
@@ -27,18 +26,11 @@ interface Place {
   readonly offset: number;
 }
 
-export abstract class OtherClient {
+export abstract class OtherClient extends ClientProgram {
   busy = false;
   /** Messages that are stored for certain. */
   acknowledged = 0;
   private messages = 0;
-  private stopping = false;
-
-  constructor(
-    protected readonly environment: ClientProcess,
-    protected readonly deployment: Deployment,
-    private readonly reference: Reference,
-  ) {}
 
   /** Resolves when the message is stored; rejects where that is not known after the patience. */
   protected abstract deliver(topic: string, message: SentMessage): Promise<Place>;
@@ -47,37 +39,25 @@ export abstract class OtherClient {
     void this.run();
   }
 
-  stop(): void {
-    this.stopping = true;
-  }
-
   /** Repeats an attempt until it succeeds; rejects with its last failure after the patience. */
   protected async repeated<T>(attempt: () => Promise<T>): Promise<T> {
-    const { clock } = this.environment;
-    const retry = new Retry(clock, clock.monotonicMs() + PATIENCE_MS);
+    const retry = new Retry(this.clock, this.clock.monotonicMs() + PATIENCE_MS);
     const ending = await retry.run(attempt, () => PAUSE_MS);
     if (ending.kind === "answered") return ending.answer;
     throw ending.error!;
   }
 
   private async run(): Promise<void> {
-    const { random, clock, name } = this.environment;
-    const { scheduler, options } = this.deployment;
+    const { random, clock, name } = this;
+    const { scheduler, options, reference } = this.deployment;
     while (!this.stopping) {
       this.busy = true;
       const topic = random.pick(options.topics).name;
-      this.messages += 1;
-      const sent = this.reference.noteSent(
-        name,
-        topic,
-        `${name}-${this.messages}`,
-        scheduler.nowMs,
-      );
+      const sent = reference.noteSent(name, topic, `${name}-${++this.messages}`, scheduler.nowMs);
       try {
         Object.assign(sent, await this.deliver(topic, sent), { outcome: "acknowledged" });
         this.acknowledged += 1;
-      } catch (thrown) {
-        toTrilogError(thrown);
+      } catch {
         sent.outcome = "unknown";
       }
       this.busy = false;
@@ -90,25 +70,21 @@ export class KafkaClient extends OtherClient {
   private readonly cluster = new RemoteCluster({
     // Brokers may all have moved since the first connection.
     bootstrap: this.deployment.brokers.map(({ address }) => address),
-    clock: this.environment.clock,
-    sockets: this.environment.sockets,
+    clock: this.clock,
+    sockets: this.sockets,
     user: null,
     newNonce: () => "",
     attemptMs: ATTEMPT_MS,
   });
-  private readonly producer = new RemoteProducer(
-    this.cluster,
-    this.environment.clock,
-    PATIENCE_MS,
-  );
+  private readonly producer = new RemoteProducer(this.cluster, this.clock, PATIENCE_MS);
 
   protected override async deliver(topic: string, { value }: SentMessage): Promise<Place> {
     if (this.cluster.partitionCount(topic) === 0) {
       await this.repeated(() => this.cluster.refresh());
     }
-    const partition = this.environment.random.below(this.cluster.partitionCount(topic));
+    const partition = this.random.below(this.cluster.partitionCount(topic));
     const batch = new BatchBuilder();
-    batch.add(null, utf8(value), Math.floor(this.environment.clock.wallMs()));
+    batch.add(null, utf8(value), Math.floor(this.clock.wallMs()));
     const offset = await this.producer.send(topic, partition, batch, "none");
     return { partition, offset };
   }
@@ -120,7 +96,7 @@ export class HttpClient extends OtherClient {
 
   protected override async deliver(topic: string, { value }: SentMessage): Promise<Place> {
     if (!this.ids.has(topic)) {
-      const request = { topic, request_id: `${this.environment.name} ${topic}` };
+      const request = { topic, request_id: `${this.name} ${topic}` };
       const { producer_id: id } = await this.ask("/producer/register", request);
       this.ids.set(topic, Number(id));
     }
@@ -131,7 +107,7 @@ export class HttpClient extends OtherClient {
 
   /** Repeats a request at any server until it is done: its id makes it count once. */
   private async ask(path: string, request: Readonly<Record<string, string | number>>) {
-    const { random, clock, sockets } = this.environment;
+    const { random, clock, sockets } = this;
     return await this.repeated(async () => {
       const { address } = random.pick(this.deployment.brokers);
       const asked = post(sockets, address, path, request);

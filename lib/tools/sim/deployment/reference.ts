@@ -21,6 +21,13 @@ export interface PartitionContent {
   readonly values: ReadonlyMap<number, string>;
 }
 
+/** The same at the end of a run, with the partition that it is of. */
+export interface ScannedPartition extends PartitionContent {
+  readonly topic: string;
+  readonly partition: number;
+  readonly groupId: string;
+}
+
 /** A partition went on from one replica's log. */
 interface Recovery {
   /** Messages at this offset and after it may be lost, if they were sent before the recovery. */
@@ -83,14 +90,9 @@ export class Reference {
   }
 
   /** Offsets of a partition whose messages a group was not handed out yet. */
-  missing(
-    group: string,
-    topic: string,
-    partition: number,
-    { values }: PartitionContent,
-  ): number[] {
+  missing(group: string, topic: string, partition: number, content: PartitionContent): number[] {
     const known = this.handedOut.get(`${group} ${topic}/${partition}`);
-    return [...values.keys()].filter((offset) => !known?.has(offset));
+    return [...content.values.keys()].filter((offset) => !known?.has(offset));
   }
 
   get acknowledged(): number {
@@ -107,11 +109,7 @@ export class Reference {
         offset < content.startOffset || this.mayBeLost(topic, partition, offset, sentMs),
     });
     if (problem !== undefined) throw new BrokenInvariant(`${topic}/${partition}: ${problem}`);
-    this.auditHandedOut(topic, partition, content);
-  }
-
-  /** What consumers were handed out is what the partition holds. */
-  private auditHandedOut(topic: string, partition: number, content: PartitionContent): void {
+    // What consumers were handed out is what the partition holds.
     for (const [key, offsets] of this.handedOut) {
       if (!key.endsWith(` ${topic}/${partition}`)) continue;
       for (const [offset, value] of offsets) {

@@ -12,9 +12,9 @@ import { startBroker } from "../../../server/broker.ts";
 import { ClusterApi, type ClusterApiOptions } from "../../../server/cluster_api.ts";
 import { type ManagerSettings, startManager } from "../../../server/manager.ts";
 import { startServer } from "../../../server/server.ts";
-import { SubDisk } from "../sub_disk.ts";
+import { subDisk } from "../sub_disk.ts";
 import { SimHttpDoor } from "./http.ts";
-import { identityFrom, Machine, type Program, type Surroundings } from "./machine.ts";
+import { identityFrom, Machine, type Program } from "./machine.ts";
 import type { DeploymentOptions } from "./options.ts";
 
 export class ManagerMachine extends Machine {
@@ -34,18 +34,9 @@ export class ManagerMachine extends Machine {
 
 export class BrokerMachine extends Machine {
   broker: Broker | null = null;
+  rack = "";
   /** Apart from all other randomness: a request more changes nothing else of a run. */
   private readonly requests = new Prng(Number(this.name.slice(1)));
-
-  constructor(
-    name: string,
-    address: string,
-    world: Surroundings,
-    random: Prng,
-    private readonly rack: string,
-  ) {
-    super(name, address, world, random);
-  }
 
   protected override launch(options: ProcessOptions): Program {
     const managers = this.world.peers.map(({ address }) => address);
@@ -85,7 +76,7 @@ export class ServerMachine extends BrokerMachine {
     for (const root of this.roots) disk.makeDirectory(root);
     disk.syncDirectory("");
     const [broker, manager] = this.roots
-      .map((root) => ({ disk: new SubDisk(disk, root), syncTimes: new Histogram() }));
+      .map((root) => ({ disk: subDisk(disk, root), syncTimes: new Histogram() }));
     const started = startServer({
       ...options,
       disks: { manager, broker },

@@ -10,26 +10,14 @@ import { HOMES_TOPIC } from "../../../queue/protocol/mod.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { NoProgress, PROGRESS_MS, Simulation } from "../simulation.ts";
 import type { Operations } from "../system.ts";
-import { type PartitionContent, Reference } from "./reference.ts";
-import {
-  ClientProcess,
-  ConsumerSeat,
-  GROUP,
-  ProducerProgram,
-  readAll,
-  ReaderProgram,
-} from "./clients.ts";
+import type { ScannedPartition } from "./reference.ts";
+import { ConsumerSeat, GROUP, ProducerProgram, readAll, ReaderProgram } from "./clients.ts";
 import { Copiers, COPIES } from "./copiers.ts";
 import { Deployment, numbered } from "./deployment.ts";
 import type { DeploymentFault } from "./faults.ts";
 import { complaints, describe } from "./health.ts";
 import { DeploymentInjector } from "./injector.ts";
-import {
-  HttpClient,
-  KafkaClient,
-  type OtherClient,
-  PATIENCE_MS as OTHERS_MS,
-} from "./other_clients.ts";
+import { HttpClient, KafkaClient, type OtherClient, PATIENCE_MS } from "./other_clients.ts";
 import { Operator } from "./operator.ts";
 import type { DeploymentOptions } from "./options.ts";
 import { SimulatedWork } from "./work_group.ts";
@@ -39,17 +27,15 @@ export const MICROTASK_TURNS = 24;
 
 export class DeploymentSimulation extends Simulation<DeploymentOptions, DeploymentFault> {
   readonly deployment: Deployment;
-  private readonly injector: DeploymentInjector;
-  private readonly reference = new Reference();
+  readonly injector: DeploymentInjector;
   private readonly producers: ProducerProgram[];
   private readonly consumers: ConsumerSeat[];
   private readonly others: OtherClient[];
   private readonly reader: ReaderProgram;
   private readonly work: SimulatedWork;
   private readonly copiers: Copiers;
+  /** Its client also reads everything in the end. */
   private readonly operator: Operator;
-  /** Where the operator, and afterwards the auditor, sits. */
-  private readonly environment: ClientProcess;
   private scanned = 0;
 
   constructor(
@@ -62,30 +48,19 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
     const random = new Prng(seed ^ 0x3c4d5e);
     const deployment = new Deployment(scheduler, options, random.fork());
     this.deployment = deployment;
-    this.environment = new ClientProcess(deployment, "operator", random.fork());
-    this.operator = new Operator(this.environment, deployment, this.reference);
-    const reading = new ClientProcess(deployment, "reader", random.fork());
-    this.reader = new ReaderProgram(reading, deployment, this.reference);
-    this.producers = numbered("p", options.producers).map((name) => {
-      const environment = new ClientProcess(deployment, name, random.fork());
-      return new ProducerProgram(environment, deployment, this.reference);
-    });
-    this.consumers = numbered("c", options.consumers).map((name) =>
-      new ConsumerSeat(deployment, name, random.fork(), this.reference)
-    );
+    this.operator = new Operator(deployment, "operator", random.fork());
+    this.reader = new ReaderProgram(deployment, "reader", random.fork());
+    const producers = numbered("p", options.producers);
+    const consumers = numbered("c", options.consumers);
+    this.producers = producers.map((name) => new ProducerProgram(deployment, name, random.fork()));
+    this.consumers = consumers.map((name) => new ConsumerSeat(deployment, name, random.fork()));
+    // From sources of their own: without these clients everything else stays as it is.
     const apart = new Prng(seed ^ 0x0c11e);
-    this.others = !options.hasOtherClients ? [] : [
-      new KafkaClient(new ClientProcess(deployment, "kafka", apart), deployment, this.reference),
-      new HttpClient(new ClientProcess(deployment, "http", apart), deployment, this.reference),
-    ];
-    const names = [...numbered("p", options.producers), ...numbered("c", options.consumers)];
-    // From a source of its own: without a work group everything else stays as it is.
-    this.work = new SimulatedWork(
-      deployment,
-      this.reference,
-      options.work,
-      new Prng(seed ^ 0x3070b5),
-    );
+    this.others = options.hasOtherClients
+      ? [new KafkaClient(deployment, "kafka", apart), new HttpClient(deployment, "http", apart)]
+      : [];
+    this.work = new SimulatedWork(deployment, new Prng(seed ^ 0x3070b5));
+    const names = [...producers, ...consumers];
     const seats = { consumer: this.consumers, worker: this.work.seats };
     this.copiers = new Copiers(deployment, options.copiers, new Prng(seed ^ 0x2b7e1));
     this.injector = new DeploymentInjector(deployment, names, this.operator, seats);
@@ -110,7 +85,7 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
     await this.wait("the topics are there", ready);
     await this.wait("the operator is done", this.operator.finish());
     for (const program of [...producers, ...others, this.reader]) program.stop();
-    const longestMs = Math.max(OTHERS_MS, ...producers.map(({ deliveryMs }) => deliveryMs));
+    const longestMs = Math.max(PATIENCE_MS, ...producers.map(({ deliveryMs }) => deliveryMs));
     const settled = () => [...producers, ...others].every(({ busy }) => !busy);
     await this.demand("every message is settled", settled, longestMs + PROGRESS_MS);
     await this.demandHealth();
@@ -120,15 +95,11 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
     await this.scan();
   }
 
-  override get faultsFired(): Record<string, number> {
-    return this.injector.report();
-  }
-
   override get operations(): Operations {
     return {
-      acknowledged: this.reference.acknowledged,
+      acknowledged: this.deployment.reference.acknowledged,
       byOthers: this.others.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
-      reads: this.reference.deliveries,
+      reads: this.deployment.reference.deliveries,
       scanned: this.scanned,
       ...(this.options.work === null ? {} : this.work.operations),
       ...(this.options.copiers === 0 ? {} : { transactions: this.copiers.committed }),
@@ -164,67 +135,50 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
 
   /** One message more in each partition, and the group is handed out everything. */
   private async proveProgress(): Promise<void> {
-    const [producer] = this.producers;
-    for (const topic of this.topics()) {
-      for (const partition of topic.partitions.keys()) {
-        await this.wait(
-          `${topic.name}/${partition} takes a message`,
-          this.deliver(producer, topic.name, partition),
-        );
+    for (const { name, partitions } of this.topics()) {
+      for (const partition of partitions.keys()) {
+        await this.wait(`${name}/${partition} takes a message`, this.deliver(name, partition));
       }
     }
   }
 
   /** Sends until a message is acknowledged: some producers give each up after a short while. */
-  private async deliver(
-    producer: ProducerProgram,
-    topic: string,
-    partition: number,
-  ): Promise<void> {
+  private async deliver(topic: string, partition: number): Promise<void> {
     for (;;) {
-      const { outcome } = await producer.send(topic, partition);
+      const { outcome } = await this.producers[0].send(topic, partition);
       if (outcome === "acknowledged") return;
-      await sleep(this.environment.clock, 10);
+      await sleep(this.operator.clock, 10);
     }
   }
 
   private async scan(): Promise<void> {
-    for (const topic of this.topics()) {
-      for (const partition of topic.partitions.keys()) {
-        const label = `${topic.name}/${partition}`;
-        const read = readAll(this.environment, topic.name, partition);
+    const { operator, work, deployment: { reference } } = this;
+    for (const { name: topic, partitions } of this.topics()) {
+      for (const [partition, { groupId }] of partitions.entries()) {
+        const label = `${topic}/${partition}`;
+        const read = readAll(operator, topic, partition);
         const content = await this.wait(`${label} is read through`, read);
         this.scanned += content.values.size;
-        this.reference.audit(topic.name, partition, content);
-        const subscribed = this.options.topics.some(({ name }) => name === topic.name);
-        const { groupId } = topic.partitions[partition];
-        if (!subscribed) continue;
-        await this.demandConsumed(topic.name, partition, groupId, content);
-        const open = () => this.work.open(groupId, content);
-        const why = () => `open: ${open().join()}`;
-        const done = `the workers have done ${label}`;
-        await this.demand(done, () => open().length === 0, PROGRESS_MS, why);
-        const letters = await this.wait(
-          "dead letters are read",
-          this.work.letters(this.environment),
-        );
-        this.work.audit(topic.name, partition, groupId, content, letters);
-        if (this.options.copiers === 0 || this.reference.hasRecovered) continue;
-        const copied = this.copiers.finish(this.environment, label, groupId, content);
+        reference.audit(topic, partition, content);
+        if (!this.options.topics.some(({ name }) => name === topic)) continue;
+        const scanned = { ...content, topic, partition, groupId };
+        await this.demandConsumed(scanned);
+        const isDone = () => work.open(scanned).length === 0;
+        const why = () => `open: ${work.open(scanned).join()}`;
+        await this.demand(`the workers have done ${label}`, isDone, PROGRESS_MS, why);
+        work.audit(scanned, await this.wait("dead letters are read", work.letters(operator)));
+        if (this.options.copiers === 0 || reference.hasRecovered) continue;
+        const copied = this.copiers.finish(operator, scanned);
         await this.wait(`all of ${label} is copied in transactions`, copied);
       }
     }
   }
 
-  private async demandConsumed(
-    topic: string,
-    partition: number,
-    groupId: string,
-    content: PartitionContent,
-  ): Promise<void> {
+  private async demandConsumed(scanned: ScannedPartition): Promise<void> {
+    const { topic, partition, groupId } = scanned;
     // What retention has dropped meanwhile is handed out to no consumer any more.
     const missing = () =>
-      this.reference.missing(GROUP, topic, partition, content)
+      this.deployment.reference.missing(GROUP, topic, partition, scanned)
         .filter((offset) => offset >= this.deployment.startOffset(groupId));
     for (const { failure } of [...this.consumers, this.reader]) if (failure !== null) throw failure;
     await this.demand(

@@ -11,7 +11,7 @@ import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import type { ReplicaOptions } from "../../../consensus/multiraft/replica_types.ts";
 import type { SimClock } from "../clock.ts";
 import { GroupOracle } from "../oracle.ts";
-import { WatchedTransport } from "../watched_transport.ts";
+import { watchedTransport } from "../watched_transport.ts";
 
 /** The oracles of all groups that were ever opened. */
 export class Oracles {
@@ -43,10 +43,8 @@ export interface HostWatch {
   sending(to: ReplicaId, group: string, body: Packable): void;
   /** Whether a fault may have changed what the machine's disk holds of a group. */
   mayHaveRotted(group: string): boolean;
-  /** A replica is opened. */
-  opened(group: string): void;
-  /** A replica begins blank in a group that let its identity go, or for the first time. */
-  begunBlank(group: string): void;
+  /** For each group that is opened: how often a replica of it began blank. */
+  readonly lives: Map<string, number>;
 }
 
 export class WatchedHost extends Host {
@@ -55,7 +53,7 @@ export class WatchedHost extends Host {
       watch.promised();
       return watch.oracles.of(group);
     };
-    const transport = new WatchedTransport(options.transport, promised, watch.sending);
+    const transport = watchedTransport(options.transport, promised, watch.sending);
     super({ ...options, transport });
   }
 
@@ -64,8 +62,8 @@ export class WatchedHost extends Host {
     const oracle = this.watch.oracles.of(group);
     const { hardState, last } = store.recovered;
     const blank = hardState.term === 0 && last.index === 0;
-    this.watch.opened(group);
-    if (blank) this.watch.begunBlank(group);
+    const { lives } = this.watch;
+    lives.set(group, (lives.get(group) ?? 0) + (blank ? 1 : 0));
     if (blank && rejoinFence !== undefined) oracle.begunAgain(this.self);
     const amnesia = oracle.reopened(this.self, hardState, last);
     if (amnesia !== null) {

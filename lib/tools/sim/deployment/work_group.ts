@@ -10,8 +10,8 @@ import { HOMES_TOPIC } from "../../../queue/protocol/mod.ts";
 import { type ClientProcess, readAll } from "./clients.ts";
 import { type Deployment, numbered } from "./deployment.ts";
 import { DEAD_LETTERS, type TopicPlan, type WorkPlan } from "./options.ts";
-import type { PartitionContent, Reference } from "./reference.ts";
-import { type Letter, WorkJudge } from "./work_judge.ts";
+import type { ScannedPartition } from "./reference.ts";
+import { type DeadLetter, WorkJudge } from "./work_judge.ts";
 import { WORK_GROUP, WorkerSeat } from "./workers.ts";
 
 const HOME = homeOf(WORK_GROUP);
@@ -19,13 +19,11 @@ const HOME = homeOf(WORK_GROUP);
 export class SimulatedWork {
   readonly seats: readonly WorkerSeat[];
   private readonly judge: WorkJudge;
+  private readonly plan: WorkPlan | null;
 
-  constructor(
-    private readonly deployment: Deployment,
-    private readonly reference: Reference,
-    private readonly plan: WorkPlan | null,
-    random: Prng,
-  ) {
+  constructor(private readonly deployment: Deployment, random: Prng) {
+    const { reference, options: { work: plan } } = deployment;
+    this.plan = plan;
     // Two clocks that go wrong in different directions.
     const shortestMs = (plan?.leaseMs ?? 0) * (1 - 2 * deployment.options.clockError);
     this.judge = new WorkJudge(
@@ -45,25 +43,25 @@ export class SimulatedWork {
   }
 
   get operations(): Readonly<Record<string, number>> {
-    const { handedOut: jobs, usedUp, letters } = this.judge;
+    const { deliveryCount: jobs, usedUp, letters } = this.judge;
     return { jobs, usedUp, letters };
   }
 
   /** All dead letters; null: there are none by plan. */
-  async letters(environment: ClientProcess): Promise<Letter[] | null> {
+  async letters(environment: ClientProcess): Promise<DeadLetter[] | null> {
     if (!this.plan?.hasLetters) return null;
     const { name } = DEAD_LETTERS;
     const { length } = this.deployment.metadata!.topics.get(name)!.partitions;
-    const letters: Letter[] = [];
+    const letters: DeadLetter[] = [];
     for (let partition = 0; partition < length; partition += 1) {
       const { values } = await readAll(environment, name, partition, letterText);
-      letters.push(...values.values().map((text): Letter => JSON.parse(text)));
+      letters.push(...values.values().map((text): DeadLetter => JSON.parse(text)));
     }
     return letters;
   }
 
   /** Offsets that the group has yet to finish in a partition; throws what ended a worker. */
-  open(groupId: string, { values }: PartitionContent): number[] {
+  open({ groupId, values }: ScannedPartition): number[] {
     if (this.plan === null) return [];
     for (const { failure } of this.seats) if (failure !== null) throw failure;
     const startOffset = this.deployment.startOffset(groupId);
@@ -76,28 +74,24 @@ export class SimulatedWork {
 
   /** Throws `BrokenInvariant` where the group has broken a promise in a partition. */
   audit(
-    topic: string,
-    partition: number,
-    groupId: string,
-    { values }: PartitionContent,
-    letters: readonly Letter[] | null,
+    { topic, partition, groupId, values }: ScannedPartition,
+    letters: DeadLetter[] | null,
   ): void {
+    const { reference } = this.deployment;
     // What was handed out may be other messages than those that are there now.
-    if (this.plan === null || this.reference.wasRecovered(topic, partition)) return;
+    if (this.plan === null || reference.wasRecovered(topic, partition)) return;
     const startOffset = this.deployment.startOffset(groupId);
     const table = this.table(groupId)!;
-    const offsets = [...values.keys()].filter((offset) => offset >= startOffset);
-    const judged = {
+    this.judge.audit({
       topic,
       partition,
-      offsets,
+      offsets: [...values.keys()].filter((offset) => offset >= startOffset),
       startOffset,
       stateOf: (offset: number) => stateOf(table, offset),
       valueOf: (offset: number) => values.get(offset),
       letters,
-      mayLackLetters: this.reference.wasAnyRecovered(DEAD_LETTERS.name),
-    };
-    this.judge.audit(judged, this.plan.ordered);
+      mayLackLetters: reference.wasAnyRecovered(DEAD_LETTERS.name),
+    }, this.plan.ordered);
   }
 
   private termOfHome(): number | null {
@@ -119,7 +113,9 @@ function letterText({ value, headers }: BatchRecord): string {
   const [topic, partition, offset, tries] = ["topic", "partition", "offset", "tries"]
     .map((name) => textOf(headers.find(({ key }) => key === `trilog-dead-${name}`)!.value!));
   const place = `${topic}/${partition}/${offset}`;
-  return JSON.stringify({ place, tries: Number(tries), value: textOf(value!) } satisfies Letter);
+  return JSON.stringify(
+    { place, tries: Number(tries), value: textOf(value!) } satisfies DeadLetter,
+  );
 }
 
 function stateOf(table: WorkTable, offset: number): "finished" | "dead" | "open" {

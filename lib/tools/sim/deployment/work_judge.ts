@@ -6,7 +6,7 @@
 
 import { hexOf } from "../../../base/bytes.ts";
 import type {
-  Delivery as NamedDelivery,
+  Delivery as DeliveryId,
   WorkAnswer,
   WorkJob,
   WorkRequest,
@@ -18,7 +18,7 @@ import { BrokenInvariant } from "../oracle.ts";
 export interface Call {
   readonly request: Pick<WorkRequest, "worker" | "results" | "room" | "held">;
   readonly sentMs: number;
-  /** The term of the home's leader at that time; null: there was no leader. */
+  /** The term of the group coordinator (the home's leader); null: there was no leader. */
   readonly term: number | null;
 }
 
@@ -26,27 +26,27 @@ interface Delivery {
   readonly job: WorkJob;
   readonly worker: string;
   /** When the worker asked for it, and when it came. */
-  readonly askedMs: number;
+  readonly requestedMs: number;
   readonly atMs: number;
   /** The worker's result, and when it was first sent; null and Infinity before. */
   outcome: WorkResult["outcome"] | null;
-  saidMs: number;
+  reportedMs: number;
   /** The leader received the result before the worker's lease expired. */
   wasInTime: boolean;
   /** The last call that delivered the job or listed it as held. */
-  namedBy: Call;
+  renewedBy: Call;
   /** The lease may have expired, so another worker may have the job. */
-  mayBeElsewhere: boolean;
+  mayHaveExpired: boolean;
 }
 
-interface Work {
+interface JobHistory {
   readonly deliveries: Delivery[];
   /** When the result "done" was first acknowledged. */
-  keptMs: number;
+  doneMs: number;
 }
 
 /** The copy of a dead job. */
-export interface Letter {
+export interface DeadLetter {
   /** Topic, partition and offset of the job. */
   readonly place: string;
   readonly tries: number;
@@ -54,7 +54,7 @@ export interface Letter {
 }
 
 /** A partition at the end of the run, with the group's state of each job. */
-export interface JudgedPartition {
+export interface AuditedPartition {
   readonly topic: string;
   readonly partition: number;
   /** Offsets of all messages that are kept. */
@@ -63,32 +63,32 @@ export interface JudgedPartition {
   readonly stateOf: (offset: number) => "finished" | "dead" | "open";
   readonly valueOf: (offset: number) => string | undefined;
   /** Of all partitions; null: the group keeps its dead jobs. */
-  readonly letters: readonly Letter[] | null;
+  readonly letters: readonly DeadLetter[] | null;
   /** The topic of dead letters was recovered with loss. */
   readonly mayLackLetters: boolean;
 }
 
 export class WorkJudge {
-  private readonly work = new Map<string, Work>();
+  private readonly histories = new Map<string, JobHistory>();
   /** Finds the delivery that a worker's result refers to. */
   private readonly deliveries = new Map<string, Delivery>();
   /** The earliest time at which each worker's lease may expire. */
   private readonly leases = new Map<string, number>();
   /** Unanswered requests for jobs: the judge does not know which jobs they took. */
   private readonly unanswered = new Set<Call>();
-  handedOut = 0;
+  deliveryCount = 0;
   /** Counts of the audited jobs that ran out of retries, and of the audited dead letters. */
   usedUp = 0;
   letters = 0;
 
   /**
-   * `leaseMs`: the shortest duration of a lease, given the clock error. `homeWasLost`: the group's home
-   * was recovered from an older state, so jobs may be delivered again.
+   * `leaseMs`: the shortest duration of a lease, given the clock error. `homeWasRecovered`: the
+   * group's home was recovered from an older state, so jobs may be delivered again.
    */
   constructor(
     private readonly leaseMs: number,
     private readonly retries: number,
-    private readonly homeWasLost: () => boolean,
+    private readonly homeWasRecovered: () => boolean,
     readonly termOfHome: () => number | null,
   ) {}
 
@@ -96,10 +96,10 @@ export class WorkJudge {
     const { worker, results, room } = call.request;
     if (room > 0) this.unanswered.add(call);
     for (const result of results) {
-      const delivery = this.deliveryOf(worker, result);
+      const delivery = this.deliveries.get(deliveryKey(worker, result));
       if (delivery === undefined || delivery.outcome !== null) continue;
       delivery.outcome = result.outcome;
-      delivery.saidMs = call.sentMs;
+      delivery.reportedMs = call.sentMs;
     }
   }
 
@@ -107,183 +107,179 @@ export class WorkJudge {
     const { request: { worker, results, held }, sentMs } = call;
     this.unanswered.delete(call);
     for (const result of results) {
-      const delivery = this.deliveryOf(worker, result);
+      const delivery = this.deliveries.get(deliveryKey(worker, result));
       if (delivery === undefined) continue;
-      delivery.wasInTime ||= !delivery.mayBeElsewhere && nowMs < this.leaseOfJob(delivery);
-      const work = this.work.get(placeOf(delivery.job))!;
-      if (result.outcome === "done") work.keptMs = Math.min(work.keptMs, nowMs);
+      delivery.wasInTime ||= !delivery.mayHaveExpired && nowMs < this.jobLeaseEndMs(delivery);
+      const history = this.histories.get(jobIdOf(delivery.job))!;
+      if (result.outcome === "done") history.doneMs = Math.min(history.doneMs, nowMs);
     }
-    const isLate = nowMs >= this.leaseOf(worker);
+    const isLate = nowMs >= this.leaseEndMs(worker);
     for (const delivery of isLate ? this.deliveries.values() : []) {
-      if (delivery.worker === worker) delivery.mayBeElsewhere = true;
+      if (delivery.worker === worker) delivery.mayHaveExpired = true;
     }
-    const confirmed = new Set(held?.map((one) => keyOf(worker, one)));
-    for (const one of lost) confirmed.delete(keyOf(worker, one));
+    const confirmed = new Set(held?.map((one) => deliveryKey(worker, one)));
+    for (const one of lost) confirmed.delete(deliveryKey(worker, one));
     for (const key of confirmed) {
       const delivery = this.deliveries.get(key);
       if (delivery === undefined) continue;
-      delivery.mayBeElsewhere = false;
-      delivery.namedBy = call;
+      delivery.mayHaveExpired = false;
+      delivery.renewedBy = call;
     }
-    this.leases.set(worker, Math.max(this.leaseOf(worker), sentMs + this.leaseMs));
+    this.leases.set(worker, Math.max(this.leaseEndMs(worker), sentMs + this.leaseMs));
     for (const job of jobs) this.deliver(job, call, nowMs);
   }
 
   private deliver(job: WorkJob, call: Call, nowMs: number): void {
     const { request: { worker }, sentMs } = call;
-    const place = placeOf(job);
-    const work = this.work.get(place) ?? { deliveries: [], keptMs: Infinity };
-    this.work.set(place, work);
+    const place = jobIdOf(job);
+    const history = this.histories.get(place) ?? { deliveries: [], doneMs: Infinity };
+    this.histories.set(place, history);
     // The answer to a repeated call.
-    if (work.deliveries.some((one) => one.job.delivery === job.delivery)) return;
+    if (history.deliveries.some((one) => one.job.delivery === job.delivery)) return;
     demand(job.attempt <= this.retries + 1, `${place} has attempt ${job.attempt}, after its last`);
-    if (!this.homeWasLost()) {
-      const wasGivenUp = work.deliveries.some((one) =>
+    if (!this.homeWasRecovered()) {
+      const wasRejected = history.deliveries.some((one) =>
         one.outcome === "reject" && one.wasInTime && one.job.delivery < job.delivery
       );
-      demand(!wasGivenUp, `${place} was given up, and is handed out to ${worker}`);
-      const other = work.deliveries.find((one) => {
-        if (one.worker === worker || one.outcome !== null || one.mayBeElsewhere) return false;
+      demand(!wasRejected, `${place} was given up, and is handed out to ${worker}`);
+      const other = history.deliveries.find((one) => {
+        if (one.worker === worker || one.outcome !== null || one.mayHaveExpired) return false;
         // A delayed answer may deliver a job that another worker has by now.
         const isFirst = one.job.delivery < job.delivery;
-        return nowMs < (isFirst ? this.leaseOfJob(one) : this.leaseOf(worker));
+        return nowMs < (isFirst ? this.jobLeaseEndMs(one) : this.leaseEndMs(worker));
       });
       demand(other === undefined, `${place} is with ${other?.worker} and with ${worker}`);
-      demand(work.keptMs >= sentMs, `${place} was done, and is handed out to ${worker}`);
+      demand(history.doneMs >= sentMs, `${place} was done, and is handed out to ${worker}`);
     }
     const delivery = {
       job,
       worker,
-      askedMs: sentMs,
+      requestedMs: sentMs,
       atMs: nowMs,
       outcome: null,
-      saidMs: Infinity,
+      reportedMs: Infinity,
       wasInTime: false,
-      namedBy: call,
-      mayBeElsewhere: false,
+      renewedBy: call,
+      mayHaveExpired: false,
     };
-    work.deliveries.push(delivery);
-    this.deliveries.set(keyOf(worker, job), delivery);
-    this.handedOut += 1;
+    history.deliveries.push(delivery);
+    this.deliveries.set(deliveryKey(worker, job), delivery);
+    this.deliveryCount += 1;
   }
 
-  private leaseOf(worker: string): number {
+  private leaseEndMs(worker: string): number {
     return this.leases.get(worker) ?? -Infinity;
   }
 
   /** Under a new leader only a call that lists the job as held renews its lease. */
-  private leaseOfJob({ worker, namedBy: { term, sentMs } }: Delivery): number {
+  private jobLeaseEndMs({ worker, renewedBy: { term, sentMs } }: Delivery): number {
     const isKnown = term !== null && term === this.termOfHome();
-    return isKnown ? this.leaseOf(worker) : sentMs + this.leaseMs;
-  }
-
-  private deliveryOf(worker: string, result: WorkResult): Delivery | undefined {
-    return this.deliveries.get(keyOf(worker, result));
+    return isKnown ? this.leaseEndMs(worker) : sentMs + this.leaseMs;
   }
 
   /** Throws `BrokenInvariant`; the group has no open job there any more. */
-  audit(partition: JudgedPartition, ordered: boolean): void {
+  audit(partition: AuditedPartition, ordered: boolean): void {
     const { topic, partition: number, offsets } = partition;
     const letters = Map.groupBy(partition.letters ?? [], ({ place }) => place);
     for (const offset of offsets) {
       const place = `${topic}/${number}/${offset}`;
       this.auditEnd(place, partition, offset, letters.get(place) ?? []);
     }
-    if (this.homeWasLost()) return;
-    const known = [...this.work].flatMap(([place, { deliveries }]) => {
+    if (this.homeWasRecovered()) return;
+    const known = [...this.histories].flatMap(([place, { deliveries }]) => {
       const [{ job }] = deliveries;
       const isHere = job.topic === topic && job.partition === number;
       return isHere && job.offset >= partition.startOffset ? [{ place, deliveries }] : [];
     });
-    for (const { place, deliveries } of known) this.auditTries(place, deliveries);
+    for (const { place, deliveries } of known) this.auditAttempts(place, deliveries);
     if (!ordered) return;
-    auditOrder(known.map(({ deliveries }) => deliveries), (all) => this.usedUpMs(all));
+    auditOrder(known.map(({ deliveries }) => deliveries), (all) => this.exhaustedMs(all));
   }
 
   /** A job is done, dead for a reason, or has its one dead letter. */
   private auditEnd(
     place: string,
-    { stateOf, valueOf, mayLackLetters }: JudgedPartition,
+    { stateOf, valueOf, mayLackLetters }: AuditedPartition,
     offset: number,
-    letters: readonly Letter[],
+    letters: readonly DeadLetter[],
   ): void {
-    const deliveries = this.work.get(place)?.deliveries ?? [];
-    const said = new Set(deliveries.map(({ outcome }) => outcome));
+    const deliveries = this.histories.get(place)?.deliveries ?? [];
+    const outcomes = new Set(deliveries.map(({ outcome }) => outcome));
+    const wasRejected = outcomes.has("reject");
     const state = stateOf(offset);
-    const mayHaveDied = said.has("reject") || this.usedUpMs(deliveries) < Infinity;
-    const hasDied = state === "dead" || letters.length > 0;
+    const mayBeDead = wasRejected || this.exhaustedMs(deliveries) < Infinity;
+    const isDead = state === "dead" || letters.length > 0;
     demand(state !== "open", `${place} is open`);
-    demand(!hasDied || mayHaveDied, `${place} is dead, and nobody gave it up`);
-    const isAccounted = hasDied || said.has("done") || (mayLackLetters && mayHaveDied);
+    demand(!isDead || mayBeDead, `${place} is dead, and nobody gave it up`);
+    const isAccounted = isDead || outcomes.has("done") || (mayLackLetters && mayBeDead);
     demand(isAccounted, `${place} is finished, and nobody did it`);
-    demand(letters.length < 2 || this.homeWasLost(), `${place} has ${letters.length} dead letters`);
+    const mayRepeat = this.homeWasRecovered();
+    demand(letters.length < 2 || mayRepeat, `${place} has ${letters.length} dead letters`);
     for (const { value, tries } of letters) {
       demand(value === valueOf(offset), `${place} has a dead letter with ${value}`);
-      const isRight = said.has("reject") ? tries <= this.retries + 1 : tries === this.retries + 1;
+      const isRight = wasRejected ? tries <= this.retries + 1 : tries === this.retries + 1;
       demand(isRight, `${place} has a dead letter after ${tries} tries`);
     }
-    if (hasDied && !said.has("reject")) this.usedUp += 1;
+    if (isDead && !wasRejected) this.usedUp += 1;
     this.letters += letters.length;
   }
 
-  /** The earliest time at which a job's last try may have failed; Infinity: it has tries left. */
-  private usedUpMs(deliveries: readonly Delivery[]): number {
+  /** The earliest time at which a job's last attempt may have failed; Infinity: it has retries left. */
+  private exhaustedMs(deliveries: readonly Delivery[]): number {
     // Each unanswered call may have used an attempt. They are sorted by time.
-    const unseen = [...this.unanswered];
-    const afterUnseen = (tries: number) => unseen[this.retries - tries]?.sentMs ?? Infinity;
-    const ends = deliveries.map(({ job: { attempt }, outcome, wasInTime, askedMs, saidMs }) => {
-      const tries = outcome === "release" && wasInTime ? attempt - 1 : attempt;
-      if (tries <= this.retries) return Math.max(askedMs, afterUnseen(tries));
-      return Math.min(outcome === "retry" ? saidMs : Infinity, askedMs + this.leaseMs);
+    const unanswered = [...this.unanswered];
+    const afterUnanswered = (tries: number) => unanswered[this.retries - tries]?.sentMs ?? Infinity;
+    const ends = deliveries.map(({ job, outcome, wasInTime, requestedMs, reportedMs }) => {
+      const tries = outcome === "release" && wasInTime ? job.attempt - 1 : job.attempt;
+      if (tries <= this.retries) return Math.max(requestedMs, afterUnanswered(tries));
+      return Math.min(outcome === "retry" ? reportedMs : Infinity, requestedMs + this.leaseMs);
     });
-    return Math.min(afterUnseen(0), ...ends);
+    return Math.min(afterUnanswered(0), ...ends);
   }
 
   /** Each delivery raises the attempt by one, unless the previous one was released. */
-  private auditTries(place: string, deliveries: readonly Delivery[]): void {
+  private auditAttempts(place: string, deliveries: readonly Delivery[]): void {
     const inOrder = deliveries.toSorted((left, right) => left.job.delivery - right.job.delivery);
     inOrder.forEach(({ job: { attempt }, atMs }, at) => {
       const before = at === 0 ? null : inOrder[at - 1];
       const wasReleased = before?.outcome === "release";
       const least = (before?.job.attempt ?? 0) + (wasReleased ? 0 : 1);
       // Deliveries whose answers were lost count too.
-      const unseen = [...this.unanswered].filter(({ sentMs }) => sentMs < atMs).length;
-      const most = (before?.job.attempt ?? 0) + (wasReleased && before!.wasInTime ? 0 : 1) + unseen;
+      const lost = [...this.unanswered].filter(({ sentMs }) => sentMs < atMs).length;
+      const most = (before?.job.attempt ?? 0) + (wasReleased && before!.wasInTime ? 0 : 1) + lost;
       const holds = attempt >= least && attempt <= most;
       demand(holds, `${place} has attempt ${attempt}, not ${least} to ${most}`);
     });
   }
 }
 
-/** A job is handed out when all earlier ones of its key are done or dead. */
+/** A job is delivered only when all earlier ones of its key are done or dead. */
 function auditOrder(
   jobs: readonly (readonly Delivery[])[],
-  usedUpMs: (deliveries: readonly Delivery[]) => number,
+  exhaustedMs: (deliveries: readonly Delivery[]) => number,
 ): void {
-  const endMs = new Map<string, { readonly offset: number; readonly endMs: number }[]>();
+  const byKey = new Map<string, { readonly offset: number; readonly endMs: number }[]>();
   const inOrder = jobs.toSorted(([left], [right]) => left.job.offset - right.job.offset);
   for (const deliveries of inOrder) {
     const [{ job }] = deliveries;
     if (job.key === null) continue;
     const key = hexOf(job.key);
-    const earlier = endMs.get(key) ?? [];
-    endMs.set(key, earlier);
+    const earlier = byKey.get(key) ?? [];
+    byKey.set(key, earlier);
     const firstMs = Math.min(...deliveries.map(({ atMs }) => atMs));
     const open = earlier.find((one) => one.endMs > firstMs);
-    demand(open === undefined, `${placeOf(job)} overtakes ${open?.offset}, which has its key`);
+    demand(open === undefined, `${jobIdOf(job)} overtakes ${open?.offset}, which has its key`);
     const ends = deliveries.filter(({ outcome }) => outcome === "done" || outcome === "reject");
-    endMs.get(key)!.push({
-      offset: job.offset,
-      endMs: Math.min(usedUpMs(deliveries), ...ends.map(({ saidMs }) => saidMs)),
-    });
+    const endMs = Math.min(exhaustedMs(deliveries), ...ends.map(({ reportedMs }) => reportedMs));
+    earlier.push({ offset: job.offset, endMs });
   }
 }
 
-function keyOf(worker: string, { lane, offset, delivery }: NamedDelivery): string {
+function deliveryKey(worker: string, { lane, offset, delivery }: DeliveryId): string {
   return `${worker} ${lane}/${offset}/${delivery}`;
 }
 
-function placeOf({ topic, partition, offset }: WorkJob): string {
+function jobIdOf({ topic, partition, offset }: WorkJob): string {
   return `${topic}/${partition}/${offset}`;
 }
 

@@ -61,18 +61,18 @@ export class WorkerSeat extends Seat {
       const longestMs = this.isCalm ? 1 : random.pick([1, 1, 50, 50, 2 * leaseMs]);
       await sleep(clock, random.below(longestMs));
       // It goes on with the next one at once, as a program may.
-      this.say(job).catch(toTrilogError);
+      this.answer(job).catch(() => {});
     }
   }
 
-  private say(job: Job): Promise<void> {
+  private answer(job: Job): Promise<void> {
     const { random, isCalm } = this;
     if (isCalm || random.chance(0.7)) return job.done();
     if (random.chance(0.1)) return job.reject();
     return random.chance(0.5) ? job.retry() : job.release();
   }
 
-  /** The client of a process, whose calls to the group's home are told to the judge. */
+  /** The client of a process, whose calls to the group's home are shown to the judge. */
   private watched({ client, process: { scheduler } }: ClientProcess): Client {
     const askLeader: Client["askLeader"] = async (route, method, request, deadlineMs) => {
       const ask = () => client.askLeader(route, method, request, deadlineMs);

@@ -161,10 +161,10 @@ Deno.test("calls are answered, refused, or run into their deadline", async () =>
   const { scheduler, network, start } = world();
   const server = start("s");
   const client = new SimProcess(scheduler, "client");
-  server.endpoint.setRequestHandler((method, params) => {
+  server.endpoint.onRequest = (method, params) => {
     if (method === "echo") return Promise.resolve(params);
     return Promise.reject(new TrilogError("not_leader", "Cannot echo", { leader: "x:1" }));
-  });
+  };
   const call = (address: string, method: string) =>
     network.call(client, address, method, [1, "two"], 100);
   const outcomes: Promise<unknown>[] = [

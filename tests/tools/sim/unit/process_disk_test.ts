@@ -4,7 +4,7 @@ import { SimDisk } from "../../../../lib/tools/sim/disk.ts";
 import {
   DeadProcess,
   type DiskOperation,
-  ProcessDisk,
+  processDisk,
 } from "../../../../lib/tools/sim/process_disk.ts";
 import { SimProcess } from "../../../../lib/tools/sim/process.ts";
 import { Scheduler } from "../../../../lib/tools/sim/scheduler.ts";
@@ -15,7 +15,7 @@ function world() {
   const disk = new SimDisk(process, new Prng(1));
   const seen: string[] = [];
   let strike: DiskOperation | null = null;
-  const own = new ProcessDisk(disk, process, (operation, path) => {
+  const own = processDisk(disk, process, (operation, path) => {
     seen.push(`${operation} ${path}`);
     if (operation === strike) process.kill();
   });
@@ -54,7 +54,7 @@ Deno.test("an operation fails with what the hook before it throws, and is not ca
   const process = new SimProcess(new Scheduler(), "a");
   const disk = new SimDisk(process, new Prng(1));
   const attempts: string[] = [];
-  const own = new ProcessDisk(disk, process, () => {}, (attempt, path) => {
+  const own = processDisk(disk, process, () => {}, (attempt, path) => {
     attempts.push(`${attempt} ${path}`);
     if (attempt === "rename" || attempt === "sync_later") throw new Error("on purpose");
   });

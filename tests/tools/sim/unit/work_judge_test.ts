@@ -1,7 +1,7 @@
 /** What the judge of work groups calls a broken promise. */
 
 import { assertThrows } from "@std/assert";
-import { type Letter, WorkJudge } from "../../../../lib/tools/sim/deployment/work_judge.ts";
+import { type DeadLetter, WorkJudge } from "../../../../lib/tools/sim/deployment/work_judge.ts";
 import { BrokenInvariant } from "../../../../lib/tools/sim/oracle.ts";
 import type { Outcome, WorkJob } from "../../../../lib/queue/protocol/work.ts";
 
@@ -12,7 +12,7 @@ const RETRIES = 2;
 class Story {
   term = 1;
   readonly judge: WorkJudge = new WorkJudge(LEASE_MS, RETRIES, () => false, () => this.term);
-  letters: Letter[] | null = null;
+  letters: DeadLetter[] | null = null;
 
   job(offset: number, delivery: number, more: Partial<WorkJob> = {}): WorkJob {
     const place = { topic: "t", partition: 0, lane: 1, offset, delivery };
@@ -110,7 +110,7 @@ Deno.test("a job dies with its last try, not before, and does not come again", (
 
 Deno.test("a dead job has one dead letter, with its value and its tries", () => {
   const letter = { place: "t/0/0", tries: RETRIES + 1, value: "v" };
-  const run = (story: Story, letters: Letter[], failures = RETRIES + 1) => {
+  const run = (story: Story, letters: DeadLetter[], failures = RETRIES + 1) => {
     story.fails(failures);
     story.letters = letters;
     story.audit("finished", false, [0]);
