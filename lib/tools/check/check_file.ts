@@ -11,7 +11,7 @@ import { exitStatus } from "../cli/program.ts";
 import { printError, printLines, type Terminal } from "../cli/terminal.ts";
 import { counted, roundedDuration, roundedSize } from "../cli/units.ts";
 import { explain } from "./explain.ts";
-import { type History, type Operation, readHistory } from "./history.ts";
+import { type History, readHistory } from "./history.ts";
 import { checkWithPauses } from "./history_check.ts";
 import type { CheckReport, Verdict } from "./linearizability.ts";
 import { pictureOf } from "./picture.ts";
@@ -47,11 +47,8 @@ export async function checkFile(
   else {
     await printLines(terminal, explain(report));
     await terminal.flush();
-    printError(
-      terminal,
-      `${counted(report.configurations, "configuration")} in ` +
-        `${roundedDuration(elapsedMs())} and ${roundedSize(report.peakMemoryBytes)}`,
-    );
+    const cost = `${roundedDuration(elapsedMs())} and ${roundedSize(report.peakMemoryBytes)}`;
+    printError(terminal, `${counted(report.configurations, "configuration")} in ${cost}`);
   }
   return STATUS[report.verdict];
 }
@@ -70,17 +67,10 @@ function reportObject({ form }: History, report: CheckReport, elapsedMs: number)
     ...(violation === null ? {} : {
       key: violation.part.name,
       isSmallest: violation.isSmallest,
-      window: violation.window.map(operationObject),
+      window: violation.window,
       longestOrder: violation.part.order.map(({ number }) => number),
     }),
   };
-}
-
-function operationObject(operation: Operation) {
-  const { number, process, f, key, input, outcome, output, error } = operation;
-  const { calledAt, returnedAt, calledMs, returnedMs } = operation;
-  const times = { calledAt, returnedAt, calledMs, returnedMs };
-  return { number, process, f, key, input, outcome, output, error, ...times };
 }
 
 /** The status of what is not linearizable must not be that of a history that cannot be read. */

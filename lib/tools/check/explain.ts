@@ -14,10 +14,9 @@ export function explain(report: CheckReport): string[] {
   const counted = `${count(operations, "operation")} on ${count(parts.length, "object")}`;
   if (verdict === "linearizable") return [`linearizable: ${counted}`];
   const undecided = parts.filter((part) => part.verdict === "unknown");
+  const objects = undecided.length === 1 ? "one object was" : `${undecided.length} objects were`;
   return [
-    `unknown: the ${report.exhausted} budget ran out before ${
-      undecided.length === 1 ? "one object was" : `${undecided.length} objects were`
-    } decided (${counted})`,
+    `unknown: the ${report.exhausted} budget ran out before ${objects} decided (${counted})`,
     ...undecided.slice(0, MAX_ROWS).map((part) => `  ${progressOf(part)}`),
     ...(undecided.length > MAX_ROWS ? [`  and ${undecided.length - MAX_ROWS} more`] : []),
   ];

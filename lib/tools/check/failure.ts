@@ -1,6 +1,6 @@
 /** What cannot be ordered, as the view of failures shows it. */
 
-import { type Failure, type Frame, TITLES } from "../failure/failure.ts";
+import { type Failure, framesOf } from "../failure/failure.ts";
 import { RULES } from "../failure/rules.ts";
 import type { Operation } from "./history.ts";
 import type { Violation } from "./linearizability.ts";
@@ -22,21 +22,17 @@ export function failureOfHistory({ blocked, window, part }: Violation): Failure 
       whatWasDone(last) + (others.length > 1 ? `, and ${others.length - 1} more` : "");
   const sentence = `${whatWasDone(blocked)} ${reason}${place}`;
   const ordered = `${part.order.length} of ${part.operations.length} operations can be ordered`;
-  const frame = (at: 0 | 1 | 2, caption: string, done: readonly Operation[]): Frame => ({
-    title: TITLES[at],
-    caption,
-    actors: actorsOf(window, done),
-    arrows: [],
-  });
+  const captions = [
+    last === undefined ? "Nothing was wrong yet." : `${whatWasDone(last)}.`,
+    `${whatWasDone(blocked)}.`,
+    `${ordered}, which leads to ${part.stateAfter}. This one fits nowhere.`,
+  ];
+  const done = [others, [...others, blocked], [blocked]];
   return {
     sentence: `${sentence}, ${RULES.linearizable.source}`,
     rule: RULES.linearizable,
     step: { atMs: blocked.returnedMs ?? blocked.calledMs ?? 0, where: null },
-    frames: [
-      frame(0, last === undefined ? "Nothing was wrong yet." : `${whatWasDone(last)}.`, others),
-      frame(1, `${whatWasDone(blocked)}.`, [...others, blocked]),
-      frame(2, `${ordered}, which leads to ${part.stateAfter}. This one fits nowhere.`, [blocked]),
-    ],
+    frames: framesOf((at) => ({ caption: captions[at], actors: actorsOf(window, done[at]) })),
     reported: sentence,
   };
 }

@@ -7,7 +7,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { withNewlines } from "../../base/text_encoding.ts";
 import type { HistoryEvent, Operation } from "./history_event.ts";
 import { detectForm, formReaders, type HistoryForm } from "./history_forms.ts";
-import { canonicalText, isList, type Value } from "./values.ts";
+import { canonicalText, isList, malformed, type Value } from "./values.ts";
 
 export type { Operation };
 
@@ -31,10 +31,10 @@ export function readHistory(given: string): History {
     } catch (thrown) {
       if (!(thrown instanceof TrilogError)) throw thrown;
       const state = thrown.message.replace(/^Cannot [^:]*: /, "");
-      throw new TrilogError("malformed", `Cannot read the history: line ${line}: ${state}`);
+      throw malformed(`line ${line}: ${state}`);
     }
   }
-  const operations = builder.finish();
+  const { operations } = builder;
   return { form, operations: form === "json" ? operations : withKeysApart(operations) };
 }
 
@@ -42,12 +42,12 @@ export function readHistory(given: string): History {
 export function operationsOf(events: readonly HistoryEvent[]): Operation[] {
   const builder = new OperationBuilder();
   for (const event of events) builder.add(event);
-  return builder.finish();
+  return builder.operations;
 }
 
 /** Joins each answer to its invocation. */
 class OperationBuilder {
-  private readonly operations: Operation[] = [];
+  readonly operations: Operation[] = [];
   /** Numbers of the operations that wait for their answers, by process. */
   private readonly open = new Map<string, number>();
   private position = 0;
@@ -58,16 +58,11 @@ class OperationBuilder {
     this.position += 1;
   }
 
-  finish(): Operation[] {
-    return this.operations;
-  }
-
-  private invoke(event: HistoryEvent): void {
-    const { process, f, key, value, timeMs } = event;
+  private invoke({ process, f, key, value, timeMs }: HistoryEvent): void {
     const waiting = this.open.get(process);
     if (waiting !== undefined) {
       const other = this.operations[waiting].f;
-      throw contradiction(`process ${process} invokes ${f} before its ${other} is answered`);
+      throw malformed(`process ${process} invokes ${f} before its ${other} is answered`);
     }
     this.open.set(process, this.operations.length);
     this.operations.push({
@@ -89,14 +84,14 @@ class OperationBuilder {
   private complete({ process, type, f, key, value, timeMs, error }: HistoryEvent): void {
     const number = this.open.get(process);
     if (number === undefined) {
-      throw contradiction(`process ${process} has an answer to ${f} that it did not invoke`);
+      throw malformed(`process ${process} has an answer to ${f} that it did not invoke`);
     }
     const operation = this.operations[number];
     if (operation.f !== f) {
-      throw contradiction(`process ${process} invoked ${operation.f}, the answer is to ${f}`);
+      throw malformed(`process ${process} invoked ${operation.f}, the answer is to ${f}`);
     }
     if (key !== null && operation.key !== key) {
-      throw contradiction(`process ${process} invoked key ${operation.key}, answered is ${key}`);
+      throw malformed(`process ${process} invoked key ${operation.key}, answered is ${key}`);
     }
     this.open.delete(process);
     const known = type === "ok" || type === "fail";
@@ -111,10 +106,6 @@ class OperationBuilder {
   }
 }
 
-function contradiction(state: string): TrilogError {
-  return new TrilogError("malformed", `Cannot read the history: ${state}`);
-}
-
 type Pair = readonly [key: Value, value: Value];
 
 /**
@@ -123,8 +114,7 @@ type Pair = readonly [key: Value, value: Value];
  * history says so, but the values do: a plain read is invoked with nil.
  */
 function withKeysApart(operations: readonly Operation[]): readonly Operation[] {
-  const isIndependent = operations.every((operation) => {
-    const { f, key, input, outcome, output } = operation;
+  const isIndependent = operations.every(({ f, key, input, outcome, output }) => {
     if (key !== null || !isPair(input) || (f === "cas" && !isPair(input[1]))) return false;
     return outcome !== "ok" || (isPair(output) && keyText(output) === keyText(input));
   });

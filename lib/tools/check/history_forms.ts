@@ -1,10 +1,9 @@
 /** PURE. The three notations of histories: our own JSON, Jepsen's log lines, and Jepsen's maps. */
 
-import { TrilogError } from "../../base/errors.ts";
 import { notJson, parseJson } from "../../base/json.ts";
 import { ednItems, parseEdnPrefix } from "./edn.ts";
 import type { HistoryEvent } from "./history_event.ts";
-import { canonicalText, isObject, type Value } from "./values.ts";
+import { canonicalText, isObject, malformed, type Value } from "./values.ts";
 
 export type HistoryForm = "json" | "jepsen-log" | "jepsen-maps";
 
@@ -14,6 +13,9 @@ export interface Entry {
   readonly line: number;
   readonly read: () => HistoryEvent | null;
 }
+
+/** Undefined: the entry lacks it. */
+type Field = Value | undefined;
 
 /** Jepsen's times are nanoseconds. */
 const NANOSECONDS_PER_MS = 1e6;
@@ -47,7 +49,12 @@ export const formReaders: Readonly<Record<HistoryForm, (text: string) => Iterabl
 /** Lines, or one list of all events. */
 function* jsonEntries(text: string): Iterable<Entry> {
   if (!/^\s*\[/.test(text)) {
-    for (const { line, content } of linesOf(text)) yield { line, read: () => readJson(content) };
+    for (const { line, content } of linesOf(text)) {
+      yield {
+        line,
+        read: () => readFields(jsonOf(content)),
+      };
+    }
     return;
   }
   const events = jsonOf(text);
@@ -57,10 +64,8 @@ function* jsonEntries(text: string): Iterable<Entry> {
 }
 
 function* linesOf(text: string): Iterable<{ readonly line: number; readonly content: string }> {
-  let line = 0;
-  for (const content of text.split("\n")) {
-    line += 1;
-    if (content.trim() !== "") yield { line, content: content.trim() };
+  for (const [at, content] of text.split("\n").entries()) {
+    if (content.trim() !== "") yield { line: at + 1, content: content.trim() };
   }
 }
 
@@ -72,14 +77,9 @@ function jsonOf(text: string): Value {
   }
 }
 
-function readJson(line: string): HistoryEvent {
-  return readFields(jsonOf(line));
-}
-
 function readFields(parsed: Value): HistoryEvent {
   if (!isObject(parsed)) throw malformed("it is not a JSON object");
-  const { process, type, f, key, value, time, error } = parsed;
-  return eventOf({ process, type, f, key, value, error }, timeOf(time, 1));
+  return eventOf(parsed, timeOf(parsed.time, 1));
 }
 
 function* mapEntries(text: string): Iterable<Entry> {
@@ -88,13 +88,11 @@ function* mapEntries(text: string): Iterable<Entry> {
 
 function readMap(parsed: Value): HistoryEvent | null {
   if (!isObject(parsed)) throw malformed("it is not a map");
-  const field = (name: string) => parsed[name];
-  if (isKeyword(field("process"))) return null;
-  const type = withoutColon(field("type"));
-  const f = withoutColon(field("f"));
-  const timeMs = timeOf(field("time"), NANOSECONDS_PER_MS);
-  const fields = { process: field("process"), type, f, key: field("key") };
-  return eventOf({ ...fields, ...valueOrError(type, field("value"), field("error")) }, timeMs);
+  const { process, key, value, error, time } = parsed;
+  if (isKeyword(process)) return null;
+  const [type, f] = [withoutColon(parsed.type), withoutColon(parsed.f)];
+  const timeMs = timeOf(time, NANOSECONDS_PER_MS);
+  return eventOf({ process, type, f, key, ...valueOrError(type, value, error) }, timeMs);
 }
 
 /** `jepsen.log`, or `history.txt`, whose lines have only what the log says of the events. */
@@ -118,8 +116,7 @@ function readLogged(said: string): HistoryEvent | null {
   const [, process, type, f, shown] = match;
   if (process.startsWith(":")) return null;
   const { value, rest } = parseEdnPrefix(shown);
-  const fields = { process, type, f, key: null };
-  return eventOf({ ...fields, ...valueOrError(type, value, rest === "" ? undefined : rest) }, null);
+  return eventOf({ process, type, f, ...valueOrError(type, value, rest || undefined) }, null);
 }
 
 /**
@@ -127,11 +124,7 @@ function readLogged(said: string): HistoryEvent | null {
  * `:fail` says that nothing happened, whatever the reason; without one it would be our own way to
  * say that a comparison failed.
  */
-function valueOrError(
-  type: Value | undefined,
-  value: Value | undefined,
-  error: Value | undefined,
-): { value: Value; error: Value | undefined } {
+function valueOrError(type: Field, value: Field, error: Field): { value: Value; error: Field } {
   const reason = (type === "fail" || type === "info") && isKeyword(value);
   const given = withoutColon(error ?? (reason ? value : undefined));
   const why = type === "fail" ? given ?? "no reason given" : given;
@@ -139,7 +132,7 @@ function valueOrError(
 }
 
 function eventOf(
-  fields: { readonly [Name in keyof HistoryEvent]?: Value | undefined },
+  fields: { readonly [Name in keyof HistoryEvent]?: Field },
   timeMs: number | null,
 ): HistoryEvent {
   const { process, type, f, key, value, error } = fields;
@@ -161,7 +154,7 @@ function eventOf(
   };
 }
 
-function timeOf(time: Value | undefined, unitsPerMs: number): number | null {
+function timeOf(time: Field, unitsPerMs: number): number | null {
   if (isAbsent(time)) return null;
   if (typeof time !== "number" && typeof time !== "bigint") {
     throw malformed(`time is ${shown(time)}, not a number`);
@@ -169,22 +162,18 @@ function timeOf(time: Value | undefined, unitsPerMs: number): number | null {
   return Number(time) / unitsPerMs;
 }
 
-function isAbsent(value: Value | undefined): value is null | undefined {
+function isAbsent(value: Field): value is null | undefined {
   return value === null || value === undefined;
 }
 
-function isKeyword(value: Value | undefined): value is string {
+function isKeyword(value: Field): value is string {
   return typeof value === "string" && value.startsWith(":");
 }
 
-function withoutColon(value: Value | undefined): Value | undefined {
+function withoutColon(value: Field): Field {
   return isKeyword(value) ? value.slice(1) : value;
 }
 
-function shown(value: Value | undefined): string {
+function shown(value: Field): string {
   return value === undefined ? "missing" : canonicalText(value);
-}
-
-function malformed(state: string): TrilogError {
-  return new TrilogError("malformed", `Cannot read the history: ${state}`);
 }

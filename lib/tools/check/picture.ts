@@ -124,14 +124,9 @@ function partPicture(part: PartReport, violation: Violation | null): string {
 }
 
 /** All, or as many as fit a picture: those that end with the window, or the first. */
-function operationsToShow(
-  { operations }: PartReport,
-  violation: Violation | null,
-): readonly Operation[] {
+function operationsToShow({ operations }: PartReport, violation: Violation | null) {
   if (operations.length <= MAX_OPERATIONS) return operations;
-  const last = violation === null
-    ? 0
-    : operations.findIndex((operation) => operation === violation.blocked);
+  const last = violation === null ? 0 : operations.indexOf(violation.blocked);
   const end = Math.min(operations.length, Math.max(MAX_OPERATIONS, last + MAX_OPERATIONS / 8));
   const around = operations.slice(end - MAX_OPERATIONS, end);
   const earlier = violation?.window.filter((operation) => !around.includes(operation)) ?? [];
@@ -193,10 +188,8 @@ class Drawing {
   private bar(operation: Operation): string {
     const { outcome, process, number } = operation;
     const kind = outcome === "ok" ? "done" : outcome === "fail" ? "failed" : "unknown";
-    const isBlocked = operation === this.violation?.blocked;
-    const classes = `${kind}${this.window.has(operation) ? " window" : ""}${
-      isBlocked ? " blocked" : ""
-    }`;
+    const blocked = operation === this.violation?.blocked ? " blocked" : "";
+    const classes = `${kind}${this.window.has(operation) ? " window" : ""}${blocked}`;
     const left = this.left(operation);
     const width = this.right(operation) - left;
     const top = this.middle(process) - BAR_HEIGHT / 2;

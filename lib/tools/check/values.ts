@@ -22,10 +22,7 @@ const MOST_LEVELS = 500;
  */
 export function canonicalText(value: Value, level: number = 0): string {
   if (value === null || typeof value !== "object") return jsonText(value);
-  if (level === MOST_LEVELS) {
-    const state = `a value is nested deeper than ${MOST_LEVELS} levels`;
-    throw new TrilogError("malformed", `Cannot read the history: ${state}`);
-  }
+  if (level === MOST_LEVELS) throw malformed(`a value is nested deeper than ${MOST_LEVELS} levels`);
   const inner = (part: Value) => canonicalText(part, level + 1);
   if (isList(value)) return `[${value.map(inner).join(",")}]`;
   const names = Object.keys(value).sort();
@@ -40,4 +37,8 @@ export function isList(value: Value): value is readonly Value[] {
 /** Whether a value is an object with names. */
 export function isObject(value: Value): value is { readonly [name: string]: Value } {
   return value !== null && typeof value === "object" && !Array.isArray(value);
+}
+
+export function malformed(state: string): TrilogError {
+  return new TrilogError("malformed", `Cannot read the history: ${state}`);
 }

@@ -57,7 +57,13 @@ export interface Arrow {
   readonly text: string;
 }
 
-export const TITLES = ["Before", "The step", "After"] as const;
+/** The three frames, of what each shows. */
+export function framesOf(
+  shown: (at: 0 | 1 | 2) => Pick<Frame, "caption" | "actors"> & Partial<Frame>,
+): Failure["frames"] {
+  const frame = (at: 0 | 1 | 2, title: string) => ({ title, arrows: [], ...shown(at) });
+  return [frame(0, "Before"), frame(1, "The step"), frame(2, "After")];
+}
 
 export function failureOf(recording: Recording): Failure {
   const run = { ...recording, votes: votesIn(recording) };
@@ -90,19 +96,11 @@ function stallFailure(run: Run, stall: Stall, reported: string): Failure {
   const { text, captions, atMs, guilty } = stall;
   const rule = RULES[stall.rule];
   const cuts = [cutAt(run, atMs, false), cutAt(run, atMs, true), cutAt(run, run.endMs, true)];
-  const frame = (at: 0 | 1 | 2): Frame => ({
-    title: TITLES[at],
+  const frames = framesOf((at) => ({
     caption: captions[at],
     actors: actorsAt(run, cuts[at], at === 0 ? [] : guilty, stall),
-    arrows: [],
-  });
-  return {
-    sentence: `${text}, ${rule.source}`,
-    rule,
-    step: stepAt(run, atMs),
-    frames: [frame(0), frame(1), frame(2)],
-    reported,
-  };
+  }));
+  return { sentence: `${text}, ${rule.source}`, rule, step: stepAt(run, atMs), frames, reported };
 }
 
 function newestLeader({ states }: Run): string {
@@ -120,38 +118,24 @@ function readable(reported: string): string {
     .replace(/\bserver (\d+)\b/g, (_, number) => serverName(Number(number)));
 }
 
-function foundFailure(
-  run: Run,
-  found: Finding,
-  findings: readonly Finding[],
-  reported: string,
-): Failure {
-  const { rule, text, atMs, captions, message } = found;
+function foundFailure(run: Run, found: Finding, findings: Finding[], reported: string): Failure {
+  const { rule, text, atMs, captions, message = null } = found;
   // What it led to, rather than the same once more.
   const next = findings.slice(findings.indexOf(found)).find((one) => one.rule !== rule);
   const arrow = message === null
     ? []
     : [{ from: serverName(message.from), to: serverName(message.to), text: "vote" }];
-  const frame = (at: 0 | 1 | 2, caption: string, cut: Cut, shown = found): Frame => ({
-    title: TITLES[at],
-    caption,
-    actors: actorsAt(run, cut, shown.guilty, shown),
-    arrows: at === 1 ? arrow : [],
-  });
+  const cuts = [found.before, found.step, next?.step ?? afterwards(run, found)];
+  const texts = [...captions, next === undefined ? HARMS[rule] : `${next.text}.`];
   return {
     sentence: `${text}, ${RULES[rule].source}`,
     rule: RULES[rule],
     step: { ...stepAt(run, atMs), event: found.event },
-    frames: [
-      frame(0, captions[0], found.before),
-      frame(1, captions[1], found.step),
-      frame(
-        2,
-        next === undefined ? HARMS[rule] : `${next.text}.`,
-        next?.step ?? afterwards(run, found),
-        next,
-      ),
-    ],
+    frames: framesOf((at) => {
+      const shown = at === 2 ? next ?? found : found;
+      const actors = actorsAt(run, cuts[at], shown.guilty, shown);
+      return { caption: texts[at], actors, arrows: at === 1 ? arrow : [] };
+    }),
     reported: readable(reported),
   };
 }
@@ -178,15 +162,12 @@ function lastFrames(run: Run, text: string, told: Told | null): Failure["frames"
     : `${serverName(changed.server)}: ${stateText(changed)}.`;
   const captions = told?.captions ??
     ["The servers before their last change.", caption, "The run was ended here."] as const;
-  const frame = (at: 0 | 1 | 2, cut: Cut): Frame => ({
-    title: TITLES[at],
+  return framesOf((at) => ({
     caption: captions[at],
-    actors: actorsAt(run, cut, guilty, null).map((actor) =>
-      actor.isGuilty && told?.lines != null ? { ...actor, lines: [told.lines[at]] } : actor
+    actors: actorsAt(run, [before, step, end][at], guilty, null).map((actor) =>
+      actor.isGuilty && told?.lines ? { ...actor, lines: [told.lines[at]] } : actor
     ),
-    arrows: [],
-  });
-  return [frame(0, before), frame(1, step), frame(2, end)];
+  }));
 }
 
 function stateText(state: RecordedState | undefined): string {
@@ -194,14 +175,8 @@ function stateText(state: RecordedState | undefined): string {
   return `${state.isLeader ? "leads " : ""}term ${state.term}`;
 }
 
-function actorsAt(
-  run: Run,
-  cut: Cut,
-  guilty: readonly number[],
-  found: Evidence | null,
-): Actor[] {
-  const states = new Map<number, RecordedState>();
-  for (const state of run.states.slice(0, cut.states)) states.set(state.server, state);
+function actorsAt(run: Run, cut: Cut, guilty: readonly number[], found: Evidence | null): Actor[] {
+  const states = new Map(run.states.slice(0, cut.states).map((state) => [state.server, state]));
   return Array.from({ length: run.servers }, (_, server): Actor => {
     const state = states.get(server);
     const isGuilty = guilty.includes(server);

@@ -36,8 +36,8 @@ export interface Finding extends Evidence {
   readonly captions: readonly [before: string, step: string];
   readonly before: Cut;
   readonly step: Cut;
-  /** Who asked whom in the step; null: nothing was sent. */
-  readonly message: { readonly from: number; readonly to: number } | null;
+  /** Who asked whom in the step, where anything was sent. */
+  readonly message?: { readonly from: number; readonly to: number } | null;
   /** In which the rule broke; null: the recording has none for it. */
   readonly event: RecordedEvent | null;
 }
@@ -47,6 +47,17 @@ export function cutAt({ states, votes, applied }: Run, atMs: number, isOver: boo
   const count = (moments: readonly { readonly atMs: number }[]) =>
     moments.filter((one) => isOver ? one.atMs <= atMs : one.atMs < atMs).length;
   return { states: count(states), votes: count(votes), applied: count(applied) };
+}
+
+/** The run just before one of its states, votes or applied commands, and with it. */
+function cutsAround(
+  run: Run,
+  list: keyof Cut,
+  at: number,
+): Pick<Finding, "atMs" | "before" | "step"> {
+  const { atMs } = run[list][at];
+  const cut = cutAt(run, atMs, false);
+  return { atMs, before: { ...cut, [list]: at }, step: { ...cut, [list]: at + 1 } };
 }
 
 /** All that is found, the earliest first. */
@@ -68,11 +79,9 @@ function secondVotes(run: Run): Finding[] {
     );
     const second = candidate === voter ? "itself" : other;
     const again = restarted ? ` and, after a restart, for ${second}` : ` and for ${second}`;
-    const cut = cutAt(run, atMs, false);
     return [{
       rule: "oneVote",
       term,
-      atMs,
       text: `${name} voted for ${chosen}${again} in term ${term}`,
       guilty: [voter],
       captions: [
@@ -81,8 +90,7 @@ function secondVotes(run: Run): Finding[] {
           ? `${name} votes for itself in the same term.`
           : `${other} asks in the same term, and ${name} votes again.`,
       ],
-      before: { ...cut, votes: at },
-      step: { ...cut, votes: at + 1 },
+      ...cutsAround(run, "votes", at),
       message: candidate === voter ? null : { from: voter, to: candidate },
       event: call ?? null,
     }];
@@ -123,22 +131,18 @@ function oldLogs(run: Run): Finding[] {
 
 function termsBack(run: Run): Finding[] {
   const terms = new Map<number, number>();
-  return run.states.flatMap(({ atMs, server, up, term }, at) => {
+  return run.states.flatMap(({ server, up, term }, at) => {
     if (!up) return [];
     const before = terms.get(server) ?? 0;
     terms.set(server, term);
     if (term >= before) return [];
     const name = serverName(server);
-    const cut = cutAt(run, atMs, false);
     return [{
       rule: "termsRise",
-      atMs,
       text: `${name} went back from term ${before} to term ${term}`,
       guilty: [server],
       captions: [`${name} was in term ${before}.`, `${name} is in term ${term} again.`],
-      before: { ...cut, states: at },
-      step: { ...cut, states: at + 1 },
-      message: null,
+      ...cutsAround(run, "states", at),
       event: run.states[at],
     }];
   });
@@ -146,22 +150,18 @@ function termsBack(run: Run): Finding[] {
 
 function secondLeaders(run: Run): Finding[] {
   const leaders = new Map<number, number>();
-  return run.states.flatMap(({ atMs, server, isLeader, term }, at) => {
+  return run.states.flatMap(({ server, isLeader, term }, at) => {
     const first = leaders.get(term);
     if (!isLeader || first === server) return [];
     leaders.set(term, first ?? server);
     if (first === undefined) return [];
     const [name, other] = [serverName(server), serverName(first)];
-    const cut = cutAt(run, atMs, false);
     return [{
       rule: "oneLeader",
-      atMs,
       text: `${other} and ${name} both lead term ${term}`,
       guilty: [first, server],
       captions: [`${other} leads term ${term}.`, `${name} leads the same term.`],
-      before: { ...cut, states: at },
-      step: { ...cut, states: at + 1 },
-      message: null,
+      ...cutsAround(run, "states", at),
       event: run.states[at],
     }];
   });
@@ -172,7 +172,7 @@ function otherCommands(run: Run): Finding[] {
   const known = new Map<number, RecordedCommand>();
   const last = new Map<number, number>();
   return run.applied.flatMap((command, at): Finding[] => {
-    const { atMs, server, index, text } = command;
+    const { server, index, text } = command;
     const before = last.get(server) ?? 0;
     last.set(server, index);
     // A snapshot brings all commands up to its index.
@@ -181,9 +181,7 @@ function otherCommands(run: Run): Finding[] {
     known.set(index, first);
     if (first.text === text && index === before + 1) return [];
     const name = serverName(server);
-    const cut = cutAt(run, atMs, false);
-    const cuts = { before: { ...cut, applied: at }, step: { ...cut, applied: at + 1 } };
-    const common = { atMs, ...cuts, message: null, event: command };
+    const common = { ...cutsAround(run, "applied", at), event: command };
     if (first.text !== text) {
       const other = serverName(first.server);
       return [{

@@ -1,5 +1,6 @@
 /** PURE. Explains a run that stalled without a broken rule: which server stalled, and since when. */
 
+import { listed } from "../../base/listed.ts";
 import type { Evidence, Run } from "./findings.ts";
 import { type RecordedState, serverName } from "./recording.ts";
 import type { Told } from "./told.ts";
@@ -15,8 +16,7 @@ const WAITED = /^no leader|^no agreement|^index \d+ was not applied/;
 /** Null: the run did not wait in vain, or it shows too little. */
 export function stallIn(run: Run, reported: string): Stall | null {
   if (!WAITED.test(reported)) return null;
-  const states = new Map<number, RecordedState>();
-  for (const state of run.states) states.set(state.server, state);
+  const states = new Map(run.states.map((state) => [state.server, state]));
   const up = [...states.values()].filter((state) => state.up);
   const [leader] = up.filter(({ isLeader }) => isLeader)
     .sort((left, right) => right.term - left.term);
@@ -26,12 +26,12 @@ export function stallIn(run: Run, reported: string): Stall | null {
 function withoutLeader({ votes, calls, endMs, servers }: Run): Stall | null {
   const candidacies = votes.filter(({ voter, candidate }) => voter === candidate);
   const last = candidacies.at(-1);
-  const common = { rule: "elects", lines: null } as const;
+  const rule = "elects";
   if (last === undefined) {
     // Messages in a form that is not known may have been requests for votes.
     if (calls.some(({ request }) => !request.startsWith("{"))) return null;
     const captions = ["The servers run.", "No timer runs out.", "Nobody will ever lead."] as const;
-    return { ...common, text: "no server asks for votes", captions, atMs: endMs, guilty: [] };
+    return { rule, text: "no server asks for votes", captions, atMs: endMs, guilty: [] };
   }
   const { term, atMs } = last;
   const cast = Map.groupBy(votes.filter((one) => one.term === term), ({ candidate }) => candidate);
@@ -44,7 +44,7 @@ function withoutLeader({ votes, calls, endMs, servers }: Run): Stall | null {
   const said = `${count} of ${servers} votes in term ${term}`;
   const isMajority = 2 * count > servers;
   return {
-    ...common,
+    rule,
     text: isMajority
       ? `${serverName(candidate)} got ${said}, and does not lead`
       : `${terms === 1 ? "a term" : `${terms} terms`} had candidates, and none got a majority`,
@@ -66,7 +66,7 @@ function withLeader(run: Run, leader: RecordedState, up: readonly RecordedState[
   const behind = up.map(({ server }) => server)
     .filter((server) => (last.get(server) ?? 0) < most && leader.reaches.includes(server));
   const name = serverName(leader.server);
-  const common = { rule: "copies", lines: null } as const;
+  const rule = "copies";
   if (newest === undefined || behind.length === 0) {
     const captions = [
       "The servers have no leader yet.",
@@ -74,11 +74,11 @@ function withLeader(run: Run, leader: RecordedState, up: readonly RecordedState[
       "No command is applied any more.",
     ] as const;
     const text = `${name} leads term ${leader.term}, and nothing more is applied`;
-    return { ...common, text, captions, atMs: leader.atMs, guilty: [leader.server] };
+    return { rule, text, captions, atMs: leader.atMs, guilty: [leader.server] };
   }
   const first = serverName(newest.server);
   return {
-    ...common,
+    rule,
     text: `${first} applied command ${most}, and ${namesOf(behind)} never did`,
     captions: [
       `No server has applied command ${most}.`,
@@ -91,8 +91,5 @@ function withLeader(run: Run, leader: RecordedState, up: readonly RecordedState[
 }
 
 function namesOf(servers: readonly number[]): string {
-  const names = servers.map(serverName);
-  return names.length < 2
-    ? names.join()
-    : `${names.slice(0, -1).join(", ")} and ${names[names.length - 1]}`;
+  return listed(servers.map(serverName));
 }

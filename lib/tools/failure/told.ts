@@ -7,8 +7,8 @@ type Three = readonly [before: string, step: string, after: string];
 export interface Told {
   readonly text: string;
   readonly captions: Three;
-  /** The labels below the faulty server; null: none. */
-  readonly lines: Three | null;
+  /** The labels below the faulty server. */
+  readonly lines?: Three;
 }
 
 interface Story {
@@ -63,7 +63,6 @@ const STORIES: readonly Story[] = [
         `${name} applies another command there.`,
         "Their states differ from now on.",
       ],
-      lines: null,
     }),
   },
   {
@@ -75,7 +74,6 @@ const STORIES: readonly Story[] = [
         `${leader}, and its log lacks that entry.`,
         "It will put another entry in its place.",
       ],
-      lines: null,
     }),
   },
 ];

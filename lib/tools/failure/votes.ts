@@ -42,11 +42,10 @@ function asksForVote(fields: Fields): boolean {
 }
 
 function termIn(fields: Fields): number | null {
-  const [, term] =
-    Object.entries(fields).find(([name, value]) =>
-      /^(current|candidate)?_?term$/i.test(name) && typeof value === "number"
-    ) ?? [];
-  return typeof term === "number" ? term : null;
+  for (const [name, value] of Object.entries(fields)) {
+    if (/^(current|candidate)?_?term$/i.test(name) && typeof value === "number") return value;
+  }
+  return null;
 }
 
 /** Of several fields that are true or false, the one that speaks of the vote counts. */

@@ -74,10 +74,9 @@ export class Receipts {
     // The next producer appends to what one that was killed has left.
     const at = Math.max(0, line.lastIndexOf(BEGINNING));
     const receipt = receiptIn(line.slice(at));
-    if (at > 0 || receipt === null) {
-      this.takeUnfinished(receipt === null ? line : line.slice(0, at));
-    }
-    if (receipt !== null) this.keep(receipt);
+    if (receipt === null) return this.takeUnfinished(line);
+    if (at > 0) this.takeUnfinished(line.slice(0, at));
+    this.keep(receipt);
   }
 
   private takeUnfinished(text: string): void {

@@ -2,21 +2,17 @@
 
 import { toTrilogError } from "../../base/errors.ts";
 import type { BatchRecord } from "../../queue/batch/batch_reader.ts";
+import type { RequestBounds } from "../../queue/client/access.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { PartitionReads } from "../../queue/client/partition_reads.ts";
 import { compactedMethod, isUntilDone, lostOffsetsMethod } from "../../queue/protocol/mod.ts";
 import { managerAsker, optionsByTopic } from "../operations/managers_client.ts";
 
-type Stored = Pick<BatchRecord, "offset" | "key" | "value">;
+type Stored = readonly Pick<BatchRecord, "offset" | "key" | "value">[];
 
 export interface Topics {
   /** The messages that are there of those from `from` to `last`, and perhaps some more. */
-  read(
-    topic: string,
-    partition: number,
-    from: number,
-    last: number,
-  ): AsyncIterable<readonly Stored[]>;
+  read(topic: string, partition: number, from: number, last: number): AsyncIterable<Stored>;
   /** Says of an offset without a message whether a rule of the topic explains that. */
   dropped(topic: string, partition: number): Promise<(offset: number) => boolean>;
 }
@@ -45,12 +41,7 @@ function holds(reads: PartitionReads, offset: number): Promise<boolean> {
     .catch(upon(["offset_out_of_range"], false)).catch(whereGone(false));
 }
 
-async function droppedIn(
-  client: Client,
-  topic: string,
-  partition: number,
-  bounds: { readonly deadlineMs: number },
-) {
+async function droppedIn(client: Client, topic: string, partition: number, bounds: RequestBounds) {
   const [start, { settings }, options, { ranges }, { last }] = await Promise.all([
     new PartitionReads(client, { topic, partition }, () => bounds).offset("earliest"),
     client.topic(topic),
