@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
-import { join, normalize } from "@std/path";
+import { join } from "@std/path";
 import { readReadmeTable } from "./readme_table.ts";
 
 const HERE = import.meta.dirname!;
@@ -34,10 +34,8 @@ Deno.test("every heading of the docs has its row in tests/README.md, with tests 
   assertEquals(links.filter((link) => !listed.includes(link)), [], "no row");
   const known = [...links, ...PAGES];
   assertEquals(listed.filter((link) => !known.includes(link)), [], "no such heading");
-  const files = rows.flatMap(({ files }) => files);
-  assertEquals(
-    files.filter((file) => !existsSync(normalize(join(HERE, file)))),
-    [],
-    "no such test",
+  const missing = rows.flatMap(({ files }) => files).filter((file) =>
+    !existsSync(join(HERE, file))
   );
+  assertEquals(missing, [], "no such test");
 });

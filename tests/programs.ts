@@ -59,17 +59,12 @@ export async function execute(
   [command, ...args]: readonly string[],
   { longestMs = 1_200_000, ...place }: Execution = {},
 ) {
-  const options = {
-    args,
-    ...place,
-    signal: AbortSignal.timeout(longestMs),
-    stdin: "null",
-  } as const;
-  const output = await new Deno.Command(command, options).output();
-  const [stdout, stderr] = [output.stdout, output.stderr].map((one) =>
-    new TextDecoder().decode(one)
-  );
-  return { success: output.success, code: output.code, stdout, printed: stdout + stderr };
+  const signal = AbortSignal.timeout(longestMs);
+  const options = { args, ...place, signal, stdin: "null" } as const;
+  const { success, code, ...output } = await new Deno.Command(command, options).output();
+  const decoder = new TextDecoder();
+  const [stdout, stderr] = [decoder.decode(output.stdout), decoder.decode(output.stderr)];
+  return { success, code, stdout, stderr, printed: stdout + stderr, timedOut: signal.aborted };
 }
 
 /** The standard output of a program that must succeed. */
@@ -77,4 +72,9 @@ export async function outputOf(words: readonly string[], options?: Execution): P
   const { success, stdout, printed } = await execute(words, options);
   if (success) return stdout;
   throw new Error(`Cannot run ${words.join(" ")}: ${printed.slice(-2_000)}`);
+}
+
+/** The same as {@link execute} for the deno that runs the tests. */
+export function runDeno(args: readonly string[], options: Execution = {}) {
+  return execute([Deno.execPath(), ...args], { env: { NO_COLOR: "1" }, ...options });
 }

@@ -32,10 +32,8 @@ export function readReadmeTable(mark: string, path: string = README): string[][]
 
 /** Notes in tests/README.md what a command found when it last ran as a whole. */
 export async function noteResult(command: string, result: string): Promise<void> {
-  const known = readReadmeTable("last results").map(([command, result]) =>
-    [command, result] as const
-  );
-  const rows = [...new Map([...known, [`\`${command}\``, result]])];
+  const known = new Map(readReadmeTable("last results") as [string, string][]);
+  const rows = [...known.set(`\`${command}\``, result)];
   await writeReadmeTable("last results", markdownTable(["command", "last result"], rows));
 }
 

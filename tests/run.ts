@@ -78,25 +78,11 @@ function grouped(files: readonly string[], directory: string): string[] {
   });
 }
 
-interface Counts {
+interface FileResult {
+  readonly path: string;
   readonly passed: number;
   readonly failed: number;
   readonly skipped: number;
-}
-
-/** The sums of the lines `ok | 12 passed | 0 failed | 1 ignored (1s)` that deno ends with. */
-function countsIn(output: string, success: boolean): Counts {
-  const sum = (what: string) =>
-    [...output.matchAll(/^(?:ok|FAILED) \| \d+ passed.*\)$/gm)]
-      .map(([line]) => Number(new RegExp(`(\\d+) ${what}`).exec(line)?.[1] ?? 0))
-      .reduce((left, right) => left + right, 0);
-  const failed = sum("failed");
-  // A file that does not load has no such line.
-  return { passed: sum("passed"), failed: success ? failed : failed || 1, skipped: sum("ignored") };
-}
-
-interface FileResult extends Counts {
-  readonly path: string;
 }
 
 /** Runs one file, and prints what it printed when it has ended. */
@@ -109,7 +95,14 @@ async function run(path: string): Promise<FileResult> {
   }).output();
   await Deno.stdout.write(stdout);
   await Deno.stderr.write(stderr);
-  return { path, ...countsIn(new TextDecoder().decode(stdout), success) };
+  // The lines `ok | 12 passed | 0 failed | 1 ignored (1s)` that deno ends with.
+  const lines = new TextDecoder().decode(stdout).match(/^(?:ok|FAILED) \| \d+ passed.*\)$/gm) ??
+    [""];
+  const sum = (what: string) =>
+    lines.reduce((all, line) => all + Number(new RegExp(`(\\d+) ${what}`).exec(line)?.[1] ?? 0), 0);
+  // A file that does not load has no such line.
+  const failed = sum("failed") || (success ? 0 : 1);
+  return { path, passed: sum("passed"), failed, skipped: sum("ignored") };
 }
 
 async function runAll(kind: Kind): Promise<readonly FileResult[]> {
@@ -120,9 +113,7 @@ async function runAll(kind: Kind): Promise<readonly FileResult[]> {
     : files.map((file) => join("tests", file));
   const results: FileResult[] = [];
   const runNext = async () => {
-    for (let next = paths.shift(); next !== undefined; next = paths.shift()) {
-      results.push(await run(next));
-    }
+    while (paths.length > 0) results.push(await run(paths.shift()!));
   };
   await Promise.all(Array.from({ length: FILES_AT_ONCE }, runNext));
   Deno.removeSync(directory, { recursive: true });
@@ -140,7 +131,8 @@ if (import.meta.main) {
   for (const kind of KINDS) {
     if (Deno.args.includes(kind)) results.push(...await runAll(kind));
   }
-  const sum = (what: keyof Counts) => results.reduce((total, result) => total + result[what], 0);
+  const sum = (what: Exclude<keyof FileResult, "path">) =>
+    results.reduce((total, result) => total + result[what], 0);
   for (const { path, failed } of results) if (failed > 0) console.log(`failed: ${path}`);
   const seconds = Math.round((performance.now() - startMs) / 1_000);
   console.log(

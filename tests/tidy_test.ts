@@ -203,159 +203,144 @@ const SPAWNED = /\b(?:Deno\.Command|startCommand)\(\s*"(?!(?:\/bin\/sh|sh|bash|e
 
 /** A test that starts a program which is not installed fails, where it is to be skipped. */
 function foreignPrograms(files: readonly SourceFile[]): string[] {
-  return files.filter(({ path }) =>
-    /^tests\/(.*_test|(chaos|clients|e2e|promises|releases)\/.*)\.ts$/.test(path)
-  ).flatMap(
-    ({ path, text }) =>
-      [...text.matchAll(SPAWNED)].map(([, name]) =>
-        `${path} starts ${name} without findProgram of tests/programs.ts`
-      ),
+  const tests = /^tests\/(.*_test|(chaos|clients|e2e|promises|releases)\/.*)\.ts$/;
+  return files.filter(({ path }) => tests.test(path)).flatMap(({ path, text }) =>
+    [...text.matchAll(SPAWNED)]
+      .map(([, name]) => `${path} starts ${name} without findProgram of tests/programs.ts`)
   );
 }
+
+/** Texts of files by their paths. */
+type Samples = Readonly<Record<string, string>>;
 
 const RULES: readonly {
   readonly sentence: string;
   readonly rule: Rule;
   /** Files that the rule must complain about, each once. */
-  readonly bad: readonly SourceFile[];
+  readonly bad: Samples;
   /** Files that look like it and are in order. */
-  readonly good: readonly SourceFile[];
+  readonly good: Samples;
 }[] = [
   {
     sentence: "imports go down the layers only",
     rule: importDirection,
-    bad: [
-      { path: "lib/base/x.ts", text: `import { a } from "../consensus/raft/types.ts";` },
-      {
-        path: "lib/consensus/storage/x.ts",
-        text: `import type {\n  A,\n} from "../raft/core.ts";`,
-      },
-      { path: "lib/queue/client/x.ts", text: `export * from "../../../tests/helper.ts";` },
-      { path: "lib/tools/cli/x.ts", text: `const a = await import("../../../cmd/atm.ts");` },
-      { path: "tests/e2e/x_test.ts", text: `import "../../lib/base/bytes.ts";` },
-      { path: "cmd/x.ts", text: `import { a } from "../tests/a.ts";` },
-    ],
-    good: [
-      {
-        path: "lib/consensus/storage/x.ts",
-        text: `import type { Entry } from "../raft/types.ts";`,
-      },
-      { path: "lib/base/x.ts", text: `// import { a } from "../consensus/raft/types.ts";` },
-      { path: "tests/base/x_test.ts", text: `import { a } from "../../lib/base/bytes.ts";` },
-    ],
+    bad: {
+      "lib/base/x.ts": `import { a } from "../consensus/raft/types.ts";`,
+      "lib/consensus/storage/x.ts": `import type {\n  A,\n} from "../raft/core.ts";`,
+      "lib/queue/client/x.ts": `export * from "../../../tests/helper.ts";`,
+      "lib/tools/cli/x.ts": `const a = await import("../../../cmd/atm.ts");`,
+      "tests/e2e/x_test.ts": `import "../../lib/base/bytes.ts";`,
+      "cmd/x.ts": `import { a } from "../tests/a.ts";`,
+    },
+    good: {
+      "lib/consensus/storage/x.ts": `import type { Entry } from "../raft/types.ts";`,
+      "lib/base/x.ts": `// import { a } from "../consensus/raft/types.ts";`,
+      "tests/base/x_test.ts": `import { a } from "../../lib/base/bytes.ts";`,
+    },
   },
   {
     sentence: "no file imports itself through others",
     rule: importCircles,
-    bad: [{ path: "lib/base/x.ts", text: `import { a } from "./x.ts";` }],
-    good: [
-      { path: "lib/base/x.ts", text: `import { a } from "./y.ts";` },
-      { path: "lib/base/y.ts", text: `import { a } from "./z.ts";` },
-    ],
+    bad: { "lib/base/x.ts": `import { a } from "./x.ts";` },
+    good: {
+      "lib/base/x.ts": `import { a } from "./y.ts";`,
+      "lib/base/y.ts": `import { a } from "./z.ts";`,
+    },
   },
   {
     sentence: "every folder of lib has its place in the layers",
     rule: knownFolders,
-    bad: [{ path: "lib/utilities/x.ts", text: "" }],
-    good: [{ path: "lib/README.md", text: "" }, { path: "lib/base/x.ts", text: "" }],
+    bad: { "lib/utilities/x.ts": "" },
+    good: { "lib/README.md": "", "lib/base/x.ts": "" },
   },
   {
     sentence: "clock, randomness, disk and network come in through constructors",
     rule: bannedGlobals,
-    bad: [
-      { path: "lib/consensus/raft/a.ts", text: "const now = Date.now();" },
-      { path: "lib/consensus/raft/b.ts", text: "const now = new Date();" },
-      { path: "lib/consensus/raft/c.ts", text: "const now = performance.now();" },
-      { path: "lib/consensus/raft/d.ts", text: "setTimeout(run, 5);" },
-      { path: "lib/consensus/raft/e.ts", text: "const x = `${Math.random()}`;" },
-      { path: "lib/consensus/raft/f.ts", text: "Deno.exit(1);" },
-      { path: "lib/consensus/raft/g.ts", text: `import { openSync } from "node:fs";` },
-      { path: "lib/consensus/raft/h.ts", text: "console.log(1);" },
-      { path: "cmd/i.ts", text: "console.error(1);" },
-    ],
-    good: [
-      { path: "lib/base/system_clock.ts", text: "Date.now(); setTimeout(run, 5);" },
-      { path: "lib/consensus/storage/deno_disk.ts", text: "Deno.openSync(path);" },
-      { path: "lib/consensus/raft/a.ts", text: `const t = new Date(timeMs); // not Date.now()` },
-      { path: "lib/consensus/raft/b.ts", text: `const t = "Deno.exit";` },
-      { path: "cmd/a.ts", text: "Deno.exit(1);" },
-    ],
+    bad: {
+      "lib/consensus/raft/a.ts": "const now = Date.now();",
+      "lib/consensus/raft/b.ts": "const now = new Date();",
+      "lib/consensus/raft/c.ts": "const now = performance.now();",
+      "lib/consensus/raft/d.ts": "setTimeout(run, 5);",
+      "lib/consensus/raft/e.ts": "const x = `${Math.random()}`;",
+      "lib/consensus/raft/f.ts": "Deno.exit(1);",
+      "lib/consensus/raft/g.ts": `import { openSync } from "node:fs";`,
+      "lib/consensus/raft/h.ts": "console.log(1);",
+      "cmd/i.ts": "console.error(1);",
+    },
+    good: {
+      "lib/base/system_clock.ts": "Date.now(); setTimeout(run, 5);",
+      "lib/consensus/storage/deno_disk.ts": "Deno.openSync(path);",
+      "lib/consensus/raft/a.ts": `const t = new Date(timeMs); // not Date.now()`,
+      "lib/consensus/raft/b.ts": `const t = "Deno.exit";`,
+      "cmd/a.ts": "Deno.exit(1);",
+    },
   },
   {
     sentence: "PURE and MACHINE files import base, batch and the state machine's interface only",
     rule: pureImports,
-    bad: [
-      {
-        path: "lib/queue/metadata/a.ts",
-        text: `/** PURE. */\nimport { a } from "../../consensus/net/rpc.ts";`,
-      },
-      { path: "lib/consensus/raft/d.ts", text: `import { a } from "../storage/disk.ts";` },
-      { path: "lib/queue/metadata/e.ts", text: `// PURE\nconst now = Date.now();` },
-    ],
-    good: [
-      {
-        path: "lib/queue/metadata/a.ts",
-        text: `/** PURE. */\nimport { a } from "../../base/bytes.ts";`,
-      },
-      {
-        path: "lib/queue/metadata/c.ts",
-        text: `import { rpc } from "../../queue/client/routing.ts";`,
-      },
-    ],
+    bad: {
+      "lib/queue/metadata/a.ts": `/** PURE. */\nimport { a } from "../../consensus/net/rpc.ts";`,
+      "lib/consensus/raft/d.ts": `import { a } from "../storage/disk.ts";`,
+      "lib/queue/metadata/e.ts": `// PURE\nconst now = Date.now();`,
+    },
+    good: {
+      "lib/queue/metadata/a.ts": `/** PURE. */\nimport { a } from "../../base/bytes.ts";`,
+      "lib/queue/metadata/c.ts": `import { rpc } from "../../queue/client/routing.ts";`,
+    },
   },
   {
     sentence: "nothing is left to do",
     rule: noLeftovers,
-    bad: [{ path: "lib/base/x.ts", text: "// TO" + "DO: more" }],
-    good: [{ path: "lib/base/x.ts", text: "// what is left to do: nothing" }],
+    bad: { "lib/base/x.ts": "// TO" + "DO: more" },
+    good: { "lib/base/x.ts": "// what is left to do: nothing" },
   },
   {
     sentence: "no file names a path of one machine",
     rule: noMachinePaths,
-    bad: [{ path: "README.md", text: "see /wo" + "rk/main" }],
-    good: [{ path: "README.md", text: "see ../network/ and a/wo" + "rk/b" }],
+    bad: { "README.md": "see /wo" + "rk/main" },
+    good: { "README.md": "see ../network/ and a/wo" + "rk/b" },
   },
   {
     sentence: "every folder of lib has one row on the map",
     rule: onTheMap,
-    bad: [{ path: "lib/apps/bank/x.ts", text: "" }],
-    good: [{ path: "lib/base/x.ts", text: "" }],
+    bad: { "lib/apps/bank/x.ts": "" },
+    good: { "lib/base/x.ts": "" },
   },
   {
     sentence: "links of documents lead somewhere",
     rule: brokenLinks,
-    bad: [{ path: "docs/x.md", text: "see [the map](../lib/MAP.md)" }],
-    good: [{ path: "docs/x.md", text: "[a](../lib/README.md#layers) [b](https://a.b/c) [c](#d)" }],
+    bad: { "docs/x.md": "see [the map](../lib/MAP.md)" },
+    good: { "docs/x.md": "[a](../lib/README.md#layers) [b](https://a.b/c) [c](#d)" },
   },
   {
     sentence: "tests look for programs that not every machine has",
     rule: foreignPrograms,
-    bad: [
-      { path: "tests/e2e/x_test.ts", text: `harness.startCommand(${'"'}kcat${'"'}, "-L")` },
-      { path: "tests/e2e/y_test.ts", text: `new Deno.Command(\n  ${'"'}java${'"'})` },
-    ],
-    good: [
-      { path: "tests/e2e/x_test.ts", text: `harness.startCommand(${'"'}sh${'"'}, "-c", "exit")` },
-      { path: "cmd/x.ts", text: `new Deno.Command(${'"'}kcat${'"'})` },
-    ],
+    bad: {
+      "tests/e2e/x_test.ts": `harness.startCommand(${'"'}kcat${'"'}, "-L")`,
+      "tests/e2e/y_test.ts": `new Deno.Command(\n  ${'"'}java${'"'})`,
+    },
+    good: {
+      "tests/e2e/x_test.ts": `harness.startCommand(${'"'}sh${'"'}, "-c", "exit")`,
+      "cmd/x.ts": `new Deno.Command(${'"'}kcat${'"'})`,
+    },
   },
   {
     sentence: "what ships takes nothing from a copy of the standard library",
     rule: ownStandardLibrary,
-    bad: [{ path: "cmd/x.ts", text: `import { join } from "@std/path";` }],
-    good: [{ path: "tests/x_test.ts", text: `import { join } from "@std/path";` }],
+    bad: { "cmd/x.ts": `import { join } from "@std/path";` },
+    good: { "tests/x_test.ts": `import { join } from "@std/path";` },
   },
   {
     sentence: "a file of cmd declares its flags and calls a function",
     rule: commandsOnlyDeclare,
-    bad: [{ path: "cmd/x.ts", text: "for (const line of lines) print(line);" }],
-    good: [{ path: "cmd/x.ts", text: `const help = "waits for (at most) a minute";` }],
+    bad: { "cmd/x.ts": "for (const line of lines) print(line);" },
+    good: { "cmd/x.ts": `const help = "waits for (at most) a minute";` },
   },
   {
     sentence: "every command is in the table of main.ts",
     rule: commandsInTable,
-    bad: [{ path: "cmd/x.ts", text: "export const command = 1;" }],
-    good: [{ path: "cmd/shared.ts", text: "export const flags = {};" }],
+    bad: { "cmd/x.ts": "export const command = 1;" },
+    good: { "cmd/shared.ts": "export const flags = {};" },
   },
 ];
 
@@ -366,19 +351,17 @@ const MAP: SourceFile = {
 
 for (const { sentence, rule, bad, good } of RULES) {
   Deno.test(`the rule can fail: ${sentence}`, () => {
-    const found = bad.filter((file) => rule([file, MAP]).length === 0).map(({ path }) => path);
+    const complaints = ([path, text]: [string, string]) => rule([{ path, text }, MAP]);
+    const found = Object.entries(bad).filter((sample) => complaints(sample).length === 0);
     assertEquals(found, [], "bad samples that passed");
-    assertEquals(good.flatMap((file) => rule([file, MAP])), []);
+    assertEquals(Object.entries(good).flatMap(complaints), []);
   });
 }
 
 Deno.test("the rule can fail: what a PURE file imports from its own folder is pure, too", () => {
   const files = [
     { path: "lib/queue/metadata/b.ts", text: `/**\n * MACHINE: b.\n */\nimport "./c.ts";` },
-    {
-      path: "lib/queue/metadata/c.ts",
-      text: `import { rpc } from "../../queue/client/routing.ts";`,
-    },
+    { path: "lib/queue/metadata/c.ts", text: `import { rpc } from "../client/routing.ts";` },
   ];
   assertEquals(pureImports(files), [
     "lib/queue/metadata/c.ts is pure and must not import lib/queue/client/routing.ts",

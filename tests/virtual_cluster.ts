@@ -57,12 +57,8 @@ export class VirtualCluster extends VirtualTime {
 
   /** Asks for a topic without limits; the answer needs time to pass. */
   createTopic(name: string, partitions = 1, requestId = name, deadlineMs = 10_000) {
-    const request = {
-      requestId,
-      name,
-      partitions,
-      settings: { retentionBytes: 0, retentionMs: 0 },
-    };
+    const settings = { retentionBytes: 0, retentionMs: 0 };
+    const request = { requestId, name, partitions, settings };
     return this.program.client.managers.request(createTopicMethod, request, deadlineMs);
   }
 }

@@ -10,11 +10,13 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
+import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { MUTANTS } from "./mutants.ts";
 import type { Mutant, Seeds } from "./mutant.ts";
 import { noteResult } from "../readme_table.ts";
 import { copyOfTree, mutated } from "./tree.ts";
+import { runDeno } from "../programs.ts";
 
 const options = parseArgs(Deno.args, {
   string: ["only", "from"],
@@ -41,6 +43,7 @@ const AREAS: Readonly<Record<string, readonly string[]>> = {
   "queue/client": ["tests/queue/client", "tests/queue/broker"],
 };
 
+const UNTIL_FOUND = "tests/tools/sim/until_found.ts";
 /** At most 500 seeds in all. */
 const SEEDS: readonly Seeds[] = [
   { system: "kv", first: 1, count: 200 },
@@ -48,61 +51,24 @@ const SEEDS: readonly Seeds[] = [
   { system: "cluster", first: 1, count: 50 },
 ];
 
-interface Result {
-  readonly name: string;
-  /** Null: nothing did. */
-  readonly killer: string | null;
-  readonly seconds: number;
-}
-
 /** Output of a deno process in the copy; null where it passed. */
-async function failureOf(
-  copy: string,
-  args: readonly string[],
-  longestMs: number = LONGEST_MS,
-): Promise<string | null> {
-  const aborted = AbortSignal.timeout(longestMs);
-  const command = new Deno.Command(Deno.execPath(), {
-    args: [...args],
-    cwd: copy,
-    env: { NO_COLOR: "1" },
-    stdout: "piped",
-    stderr: "piped",
-    signal: aborted,
-  });
-  const { success, stdout, stderr } = await command.output();
+async function failureOf(args: readonly string[], longestMs = LONGEST_MS): Promise<string | null> {
+  const { success, printed, timedOut } = await runDeno(args, { cwd: copy, longestMs });
   if (success) return null;
-  if (aborted.aborted) return `no end within ${longestMs / 1_000} s`;
-  return new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
-}
-
-/** Paths that exist, of test files or folders. */
-function present(copy: string, paths: readonly string[]): string[] {
-  return paths.filter((path) => {
-    try {
-      return Deno.statSync(join(copy, path)) !== null;
-    } catch {
-      return false;
-    }
-  });
+  return timedOut ? `no end within ${longestMs / 1_000} s` : printed;
 }
 
 /**
  * The first test that fails, as `file: name`; null where all pass. Throws where the mutant cannot be
  * loaded.
  */
-async function failingTest(
-  copy: string,
-  paths: readonly string[],
-  longestMs?: number,
-  filter?: string,
-): Promise<string | null> {
-  const found = present(copy, paths);
+async function failingTest(paths: readonly string[], longestMs: number, filter?: string) {
+  const found = paths.filter((path) => existsSync(join(copy, path)));
   if (found.length === 0) return null;
   const args = ["test", "-A", "--no-check", "--parallel", "--fail-fast"];
   const options = [...args, "--ignore=tests/**/*_slow_test.ts"];
   if (filter !== undefined) options.push(`--filter=${filter}`);
-  const output = await failureOf(copy, [...options, ...found], longestMs);
+  const output = await failureOf([...options, ...found], longestMs);
   if (output === null || output.startsWith("no end")) return output;
   const errors = output.slice(output.indexOf("ERRORS"));
   const [, name, file] = /^(.+?) => \.\/([^:\s]+)/m.exec(errors) ?? [];
@@ -114,32 +80,28 @@ async function failingTest(
   throw new Error(`the mutant does not run: ${output.slice(0, 2_000)}`);
 }
 
-async function failingSeed(copy: string, seeds: readonly Seeds[]): Promise<string | null> {
+async function failingSeed(seeds: readonly Seeds[]): Promise<string | null> {
   for (const { system, first, count } of seeds) {
-    const args = ["run", "-A", "--no-check", "tests/mutants/seeds.ts", system, first, count];
-    const output = await failureOf(copy, args.map(String));
+    const words = [system, first, count, Infinity].map(String);
+    const output = await failureOf(["run", "-A", "--no-check", UNTIL_FOUND, ...words]);
     // Seeds that need too long show nothing.
-    if (output !== null && !output.startsWith("no end")) return output.trim().split("\n")[0];
+    if (output !== null && !output.startsWith("no end")) {
+      return `${system} ${output.split("\n")[0]}`;
+    }
   }
   return null;
 }
 
-async function killerOf(copy: string, mutant: Mutant): Promise<string | null> {
+async function killerOf(mutant: Mutant): Promise<string | null> {
   const area = AREAS[mutant.file.split("/").slice(1, 3).join("/")] ?? [];
-  const named = await failingTest(copy, mutant.killers, LONGEST_MS, mutant.filter);
+  const named = await failingTest(mutant.killers, LONGEST_MS, mutant.filter);
   if (named !== null || options.named) return named;
-  const seed = await failingSeed(copy, mutant.seeds ?? []);
+  const seed = await failingSeed(mutant.seeds ?? []);
   if (seed !== null) return seed;
-  const other = await failingTest(copy, area, AREA_MS);
+  const other = await failingTest(area, AREA_MS);
   // Much work that takes long shows nothing; a named test that does not end shows the mutant.
   if (other !== null && !other.startsWith("no end")) return other;
-  return mutant.seeds === undefined ? await failingSeed(copy, SEEDS) : null;
-}
-
-async function run(copy: string, mutant: Mutant): Promise<Result> {
-  const startMs = performance.now();
-  const killer = await mutated(copy, mutant, () => killerOf(copy, mutant));
-  return { name: mutant.name, killer, seconds: (performance.now() - startMs) / 1_000 };
+  return mutant.seeds === undefined ? await failingSeed(SEEDS) : null;
 }
 
 function chosen(): readonly Mutant[] {
@@ -152,24 +114,24 @@ function chosen(): readonly Mutant[] {
 
 const mutants = chosen();
 const copy = copyOfTree();
-const results: Result[] = [];
+let killed = 0;
 try {
   if (!options.trust) {
     const killers = [...new Set(mutants.flatMap((mutant) => mutant.killers))];
-    const failing = await failingTest(copy, killers, BASELINE_MS);
+    const failing = await failingTest(killers, BASELINE_MS);
     if (failing !== null) throw new Error(`a killer fails without any mutant: ${failing}`);
   }
   for (const mutant of mutants) {
-    const result = await run(copy, mutant);
-    const seconds = result.seconds.toFixed(1);
-    console.log(`${mutant.name}: ${result.killer ?? "SURVIVED"} (${seconds} s)`);
-    results.push(result);
+    const startMs = performance.now();
+    const killer = await mutated(copy, mutant, () => killerOf(mutant));
+    const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);
+    console.log(`${mutant.name}: ${killer ?? "SURVIVED"} (${seconds} s)`);
+    if (killer !== null) killed += 1;
   }
 } finally {
   Deno.removeSync(copy, { recursive: true });
 }
-const survivors = results.filter(({ killer }) => killer === null);
-const verdict = `${results.length - survivors.length} of ${results.length} mutants killed`;
+const verdict = `${killed} of ${mutants.length} mutants killed`;
 console.log(verdict);
-if (results.length === MUTANTS.length) await noteResult("deno task mutants", verdict);
-Deno.exit(survivors.length === 0 ? 0 : 1);
+if (mutants.length === MUTANTS.length) await noteResult("deno task mutants", verdict);
+Deno.exit(killed === mutants.length ? 0 : 1);

@@ -1,7 +1,7 @@
 /** A copy of the tree, in which one mutant at a time is applied. */
 
-import { walkSync } from "@std/fs";
-import { dirname, join, relative } from "@std/path";
+import { cpSync } from "node:fs";
+import { join } from "@std/path";
 import type { Mutant } from "./mutant.ts";
 
 const ROOT = join(import.meta.dirname!, "../..");
@@ -9,15 +9,9 @@ const ROOT = join(import.meta.dirname!, "../..");
 /** Copies what tests need into a directory of its own. */
 export function copyOfTree(): string {
   const copy = Deno.makeTempDirSync({ prefix: "trilog-mutants-" });
-  const take = (path: string) => {
-    const target = join(copy, relative(ROOT, path));
-    Deno.mkdirSync(dirname(target), { recursive: true });
-    Deno.copyFileSync(path, target);
-  };
-  for (const folder of ["lib", "cmd", "tests"]) {
-    for (const { path } of walkSync(join(ROOT, folder), { includeDirs: false })) take(path);
+  for (const name of ["lib", "cmd", "tests", "main.ts", "deno.json", "deno.lock"]) {
+    cpSync(join(ROOT, name), join(copy, name), { recursive: true });
   }
-  for (const file of ["main.ts", "deno.json", "deno.lock"]) take(join(ROOT, file));
   return copy;
 }
 

@@ -14,13 +14,10 @@ import { play } from "./world.ts";
 /** Some of five seeds shows the fault with a failure that says `message`. */
 async function fails(name: string, message: string): Promise<void> {
   const scenario = scenarios.find((one) => one.name === name)!;
-  await assertRejects(
-    async () => {
-      for (let seed = 1; seed <= 5; seed += 1) await play(scenario, seed, false);
-    },
-    Error,
-    message,
-  );
+  const playAll = async () => {
+    for (let seed = 1; seed <= 5; seed += 1) await play(scenario, seed, false);
+  };
+  await assertRejects(playAll, Error, message);
 }
 
 Deno.test("servers that forget everything fail the scenarios of persistence", async () => {

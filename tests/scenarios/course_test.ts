@@ -7,6 +7,7 @@ import { assignments } from "./assignments.ts";
 import { type Implementation, implementationIn, ours } from "./implementation.ts";
 import { scenarios } from "./scenarios.ts";
 import { play, record } from "./world.ts";
+import { runDeno } from "../programs.ts";
 
 const COURSE = join(import.meta.dirname!, "../../docs/course");
 
@@ -42,12 +43,9 @@ Deno.test("a failure is recorded as it happened, and a run that passes is not", 
     },
   };
   const scenario = scenarios.find(({ name }) => name === "persistence 1")!;
-  const failure = await play(scenario, 1, false, forgetful).then(
-    () => "",
-    ({ message }) => message,
-  );
+  const { message } = await assertRejects(() => play(scenario, 1, false, forgetful));
   const recording = await record(scenario, 1, forgetful);
-  assertEquals(`${recording!.title}: ${recording!.failure}`, failure);
+  assertEquals(`${recording!.title}: ${recording!.failure}`, message);
   assertEquals(recordedNodes(recording!, recording!.endMs, 10).length, 3);
   const events = recordedEvents(recording!, recording!.endMs).map(({ text }) => text);
   assertEquals(events.filter((text) => / leads term 1$/.test(text)).length, 2, events.join("\n"));
@@ -56,11 +54,8 @@ Deno.test("a failure is recorded as it happened, and a run that passes is not", 
 });
 
 Deno.test("wrong words play nothing and fail; seeds that fail alike are named once", async () => {
-  const run = async (...words: string[]) => {
-    const args = ["run", "-A", "--no-check", join(import.meta.dirname!, "run.ts"), ...words];
-    const { code, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
-    return { code, said: new TextDecoder().decode(stderr) };
-  };
+  const script = ["run", "-A", "--no-check", join(import.meta.dirname!, "run.ts")];
+  const run = (...words: string[]) => runDeno([...script, ...words]);
   const starter = ["--raft", join(COURSE, "raft.ts"), "--only", "initial election"];
   const careless = await Deno.makeTempFile({ prefix: "raft-", suffix: ".ts" });
   const getState = "getState: () => ({ term: 0, isLeader: false })";
@@ -78,10 +73,10 @@ Deno.test("wrong words play nothing and fail; seeds that fail alike are named on
     run("--raft", careless, "--only", "initial election", "--seed", "1"),
   ]);
   await Deno.remove(careless);
-  assertStringIncludes(rejecting.said, "a promise was rejected: Cannot read properties of null");
-  assertStringIncludes(rejecting.said, `at ${basename(careless)}:2\n`);
+  assertStringIncludes(rejecting.stderr, "a promise was rejected: Cannot read properties of null");
+  assertStringIncludes(rejecting.stderr, `at ${basename(careless)}:2\n`);
   assertEquals([none.code, wrong.code, starting.code], [2, 2, 1]);
-  assertEquals(starting.said.match(/^FAILED .*/gm), [
+  assertEquals(starting.stderr.match(/^FAILED .*/gm), [
     "FAILED  initial election, seed 1: getState is not written yet",
   ]);
 });

@@ -27,10 +27,8 @@ export class Fleet {
     this.network = new Network({ clock: world.clock, random: world.random.fork() });
     this.network.longDelays = true;
     this.network.reliable = reliable;
-    this.machines = Array.from(
-      { length: size },
-      () => ({ raft: null, persister: new MemoryPersister(), group: null }),
-    );
+    const blank = () => ({ raft: null, persister: new MemoryPersister(), group: null });
+    this.machines = Array.from({ length: size }, blank);
     world.watch(() => this.checkLeaders());
     world.onClose(() => this.ids.forEach((id) => this.crash(id)));
   }
@@ -86,12 +84,12 @@ export class Fleet {
     machine.persister = machine.persister.copy();
   }
 
-  connect(id: number): void {
-    this.join(id, 0);
+  connect(...ids: number[]): void {
+    for (const id of ids) this.join(id, 0);
   }
 
-  disconnect(id: number): void {
-    this.join(id, null);
+  disconnect(...ids: number[]): void {
+    for (const id of ids) this.join(id, null);
   }
 
   /** Moves a server to a group: it reaches the others of that group, and no other. */

@@ -51,10 +51,8 @@ async function exported<Name extends keyof Implementation>(file: string | null, 
 /** Why a run failed, and what was thrown; null: it passed. */
 async function faultIn(scenario: Scenario, seed: number, submission: Implementation) {
   const rejections = new Rejections();
-  const failed = await play(scenario, seed, false, submission).then(
-    () => null,
-    (one: Error) => one,
-  );
+  const played = play(scenario, seed, false, submission);
+  const failed = await played.then(() => null, (thrown: Error) => thrown);
   const rejected = await rejections.end();
   if (failed === null && rejected === undefined) return null;
   const unheard = rejected === undefined ? [] : [`a promise was rejected: ${textOf(rejected)}`];
@@ -79,7 +77,9 @@ async function playSeeds(
   if (first === null) return { name, seeds, failed, message: null, where: null, recording: null };
   say({ begin: name });
   const { message, cause } = first;
-  const seen = await recorded(scenario, failed[0], submission);
+  const seen = await record(scenario, failed[0], submission, (one) => recorder = one).catch(() =>
+    null
+  );
   const run = seen && { ...seen, failure: message };
   const thrownAt = excerptsOf(cause instanceof Error ? cause.stack ?? "" : "");
   const brokenAt = run === null ? [] : linesOfBrokenRule(run);
@@ -87,14 +87,6 @@ async function playSeeds(
   const where = excerpts.length === 0 ? null : `${excerpts[0].file}:${excerpts[0].line}`;
   recorder = null;
   return { name, seeds, failed, message, where, recording: run && { ...run, where, excerpts } };
-}
-
-async function recorded(scenario: Scenario, seed: number, submission: Implementation) {
-  const rejections = new Rejections();
-  const recording = await record(scenario, seed, submission, (one) => recorder = one)
-    .catch(() => null);
-  await rejections.end();
-  return recording;
 }
 
 function linesOfBrokenRule(run: Recording): Excerpt[] {

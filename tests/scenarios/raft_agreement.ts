@@ -37,8 +37,7 @@ async function followerFailure(world: World): Promise<void> {
   await world.sleep(T_MS);
   await cluster.one("103", 2);
   const leader = await cluster.checkOneLeader();
-  cluster.disconnect((leader + 1) % 3);
-  cluster.disconnect((leader + 2) % 3);
+  cluster.disconnect((leader + 1) % 3, (leader + 2) % 3);
   cluster.startAt(leader, "104", 4);
   await world.sleep(2 * T_MS);
   cluster.checkNotCommitted(4);
@@ -52,15 +51,11 @@ async function leaderFailure(world: World): Promise<void> {
   await world.sleep(T_MS);
   await cluster.one("103", 2);
   cluster.disconnect(await cluster.checkOneLeader());
-  startEverywhere(cluster, "104");
+  for (const id of cluster.ids) {
+    if (cluster.raft(id).getState().isLeader) cluster.startAt(id, "104");
+  }
   await world.sleep(2 * T_MS);
   cluster.checkNotCommitted(4);
-}
-
-function startEverywhere(cluster: RaftCluster, command: string): void {
-  for (const id of cluster.ids) {
-    if (cluster.raft(id).getState().isLeader) cluster.startAt(id, command);
-  }
 }
 
 async function agreementAfterReconnect(world: World): Promise<void> {
@@ -84,11 +79,11 @@ async function noAgreementWithoutMajority(world: World): Promise<void> {
   await cluster.one("10", 5);
   const leader = await cluster.checkOneLeader();
   const off = [1, 2, 3].map((step) => (leader + step) % 5);
-  for (const id of off) cluster.disconnect(id);
+  cluster.disconnect(...off);
   cluster.startAt(leader, "20", 2);
   await world.sleep(2 * T_MS);
   cluster.checkNotCommitted(2);
-  for (const id of off) cluster.connect(id);
+  cluster.connect(...off);
   const next = await cluster.checkOneLeader();
   cluster.startAt(next, "30", 2, 3);
   await cluster.one("1000", 5, true);
@@ -144,31 +139,30 @@ async function backsUpQuickly(world: World): Promise<void> {
   const commitMany = async () => {
     for (let count = 0; count < 50; count += 1) await cluster.one(cluster.anyCommand(), 3, true);
   };
-  const cut = (...positions: number[]) => positions.forEach((id) => cluster.disconnect(id));
   await cluster.one(cluster.anyCommand(), 5, true);
   // A leader with one follower collects what cannot be committed.
   const first = await cluster.checkOneLeader();
   const at = (steps: number) => (first + steps) % 5;
-  cut(at(2), at(3), at(4));
+  cluster.disconnect(at(2), at(3), at(4));
   startMany(first);
   await world.sleep(T_MS / 2);
-  cut(first, at(1));
+  cluster.disconnect(first, at(1));
   // The other three commit.
-  for (const steps of [2, 3, 4]) cluster.connect(at(steps));
+  cluster.connect(at(2), at(3), at(4));
   await commitMany();
   // Their leader loses one, then collects what cannot be committed either.
   const second = await cluster.checkOneLeader();
   const others = [2, 3, 4].map(at).filter((id) => id !== second);
   const left = random.pick(others);
-  cut(left);
+  cluster.disconnect(left);
   startMany(second);
-  cut(...others.filter((id) => id !== left));
+  cluster.disconnect(...others.filter((id) => id !== left));
   await world.sleep(T_MS / 2);
   // The first pair returns with the one that was lost, and commits.
-  cluster.ids.forEach((id) => cluster.disconnect(id));
-  for (const id of [first, at(1), left]) cluster.connect(id);
+  cluster.disconnect(...cluster.ids);
+  cluster.connect(first, at(1), left);
   await commitMany();
-  cluster.ids.forEach((id) => cluster.connect(id));
+  cluster.connect(...cluster.ids);
   await cluster.one(cluster.anyCommand(), 5, true);
 }
 
@@ -239,7 +233,7 @@ async function entryOfAnOldTerm(world: World): Promise<void> {
   await world.sleep(T_MS / 2);
   only(s3, s4, s5);
   await cluster.one("new", 3, true);
-  cluster.ids.forEach((id) => cluster.connect(id));
+  cluster.connect(...cluster.ids);
   await cluster.one("last", 5, true);
 }
 

@@ -14,12 +14,6 @@ const AGREEMENT_MS = 10_000;
 /** Commands between two snapshots, where the servers take any. */
 export const SNAPSHOT_INTERVAL = 10;
 
-export interface Committed {
-  /** Servers that applied the index. */
-  readonly count: number;
-  readonly command: string | null;
-}
-
 interface Member {
   /** What it applied, from command 1 at position 0; a snapshot brings the commands before it. */
   applied: string[];
@@ -42,7 +36,12 @@ export class RaftCluster extends Fleet {
   constructor(world: World, size: number, private readonly options: ClusterOptions = {}) {
     super(world, size, options.reliable ?? true);
     this.members = this.ids.map(() => ({ applied: [], installed: 0 }));
-    for (const id of this.ids) {
+    this.restart(...this.ids);
+  }
+
+  /** Starts these servers and connects them, one after the other. */
+  restart(...ids: number[]): void {
+    for (const id of ids) {
       this.start(id);
       this.connect(id);
     }
@@ -124,11 +123,8 @@ export class RaftCluster extends Fleet {
   }
 
   /** How many servers applied a command at `index`, and which. */
-  committed(index: number): Committed {
-    let count = 0;
-    for (const { applied } of this.members) {
-      if (applied.length >= index) count += 1;
-    }
+  committed(index: number): { readonly count: number; readonly command: string | null } {
+    const count = this.members.filter(({ applied }) => applied.length >= index).length;
     return { count, command: this.history[index - 1] ?? null };
   }
 

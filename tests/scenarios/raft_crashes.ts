@@ -6,11 +6,6 @@ import { T_MS } from "./fleet.ts";
 import { RaftCluster } from "./raft_cluster.ts";
 import type { Scenario, World } from "./world.ts";
 
-function restart(cluster: RaftCluster, id: number): void {
-  cluster.start(id);
-  cluster.connect(id);
-}
-
 async function persistence1(world: World): Promise<void> {
   const cluster = new RaftCluster(world, 3);
   await cluster.one("11", 3, true);
@@ -22,17 +17,17 @@ async function persistence1(world: World): Promise<void> {
   await cluster.one("12", 3, true);
   const first = await cluster.checkOneLeader();
   cluster.disconnect(first);
-  restart(cluster, first);
+  cluster.restart(first);
   await cluster.one("13", 3, true);
   const second = await cluster.checkOneLeader();
   cluster.disconnect(second);
   await cluster.one("14", 2, true);
-  restart(cluster, second);
+  cluster.restart(second);
   await cluster.wait(4, 3);
   const follower = ((await cluster.checkOneLeader()) + 1) % 3;
   cluster.disconnect(follower);
   await cluster.one("15", 2, true);
-  restart(cluster, follower);
+  cluster.restart(follower);
   await cluster.one("16", 3, true);
 }
 
@@ -48,17 +43,14 @@ async function persistence2(world: World): Promise<void> {
     await agree(5);
     const leader = await cluster.checkOneLeader();
     const at = (steps: number) => (leader + steps) % 5;
-    cluster.disconnect(at(1));
-    cluster.disconnect(at(2));
+    cluster.disconnect(at(1), at(2));
     await agree(3);
-    for (const steps of [0, 3, 4]) cluster.disconnect(at(steps));
-    restart(cluster, at(1));
-    restart(cluster, at(2));
+    cluster.disconnect(at(0), at(3), at(4));
+    cluster.restart(at(1), at(2));
     await world.sleep(T_MS);
-    restart(cluster, at(3));
+    cluster.restart(at(3));
     await agree(3);
-    cluster.connect(at(4));
-    cluster.connect(at(0));
+    cluster.connect(at(4), at(0));
   }
   await cluster.one("1000", 5, true);
 }
@@ -76,9 +68,9 @@ async function persistence3(world: World): Promise<void> {
     cluster.crash(at(0));
     cluster.crash(at(1));
     cluster.connect(at(2));
-    restart(cluster, at(first));
+    cluster.restart(at(first));
     await agree(2);
-    restart(cluster, at(1 - first));
+    cluster.restart(at(1 - first));
     await agree(3);
   }
 }
@@ -94,14 +86,14 @@ async function persistence4(world: World): Promise<void> {
     const voter = await cluster.checkOneLeader();
     const candidates = [1, 2].map((steps) => (voter + steps) % 3);
     for (const [group, candidate] of candidates.entries()) {
-      for (const id of cluster.ids) cluster.disconnect(id);
+      cluster.disconnect(...cluster.ids);
       cluster.start(voter);
       cluster.join(voter, group);
       cluster.join(candidate, group);
       const deadlineMs = world.nowMs + 3 * T_MS;
       while (cluster.leader() === null && world.nowMs < deadlineMs) await world.sleep(5);
     }
-    for (const id of cluster.ids) cluster.connect(id);
+    cluster.connect(...cluster.ids);
   }
 }
 
@@ -131,10 +123,10 @@ async function figure8(world: World): Promise<void> {
     if (leader !== null) cluster.crash(leader);
     if (cluster.ids.filter((id) => cluster.isUp(id)).length < 3) {
       const id = world.random.below(5);
-      if (!cluster.isUp(id)) restart(cluster, id);
+      if (!cluster.isUp(id)) cluster.restart(id);
     }
   }
-  for (const id of cluster.ids) if (!cluster.isUp(id)) restart(cluster, id);
+  for (const id of cluster.ids) if (!cluster.isUp(id)) cluster.restart(id);
   await cluster.one(cluster.anyCommand(), 5, true);
 }
 
@@ -151,7 +143,7 @@ async function figure8Unreliable(world: World): Promise<void> {
       if (!cluster.isConnected(id)) cluster.connect(id);
     }
   }
-  for (const id of cluster.ids) cluster.connect(id);
+  cluster.connect(...cluster.ids);
   await cluster.one(cluster.anyCommand(), 5, true);
 }
 

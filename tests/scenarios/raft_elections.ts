@@ -25,8 +25,7 @@ async function reElection(world: World): Promise<void> {
   cluster.connect(first);
   const still = await cluster.checkOneLeader();
   const other = (still + 1) % 3;
-  cluster.disconnect(still);
-  cluster.disconnect(other);
+  cluster.disconnect(still, other);
   await world.sleep(2 * T_MS);
   cluster.checkNoLeader();
   cluster.connect(other);
@@ -40,9 +39,9 @@ async function electMany(world: World): Promise<void> {
   await cluster.checkOneLeader();
   for (let round = 1; round < 10; round += 1) {
     const off = world.random.shuffled(cluster.ids).slice(0, 3);
-    for (const id of off) cluster.disconnect(id);
+    cluster.disconnect(...off);
     await cluster.checkOneLeader();
-    for (const id of off) cluster.connect(id);
+    cluster.connect(...off);
   }
   await cluster.checkOneLeader();
 }

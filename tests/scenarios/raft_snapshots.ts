@@ -51,10 +51,7 @@ function checkState(cluster: RaftCluster): void {
 
 function restartAll(cluster: RaftCluster): void {
   for (const id of cluster.ids) cluster.crash(id);
-  for (const id of cluster.ids) {
-    cluster.start(id);
-    cluster.connect(id);
-  }
+  cluster.restart(...cluster.ids);
 }
 
 async function allCrash(world: World): Promise<void> {

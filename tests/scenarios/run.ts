@@ -29,20 +29,8 @@ const VIRTUAL_SEEDS = 20;
 /** Scenarios that share the real clock: they mostly wait. */
 const REAL_LANES = 6;
 
-interface Row {
-  readonly name: string;
-  seeds: number;
-  /** Seeds that failed. */
-  readonly failed: number[];
-  /** By the scenarios' clock. */
-  meanMs: number;
-  longestMs: number;
-  /** By the clock on the wall, all seeds together. */
-  tookMs: number;
-}
-
 /** A promise of the implementation that is rejected unheard fails its scenario, and no other. */
-async function playGuarded(scenario: Scenario, seed: number, real: boolean): Promise<number> {
+async function playGuarded(scenario: Scenario, seed: number): Promise<number> {
   if (real) return await play(scenario, seed, real, implementation);
   const rejections = new Rejections();
   const outcome = await play(scenario, seed, real, implementation).catch((thrown: Error) => thrown);
@@ -67,9 +55,7 @@ function placeOf({ cause }: Error): string | null {
 
 /** Says how to see a failure: in the lab's page, and again in the terminal. */
 async function explain(scenario: Scenario, seed: number, thrown: Error): Promise<void> {
-  const rejections = new Rejections();
   const recorded = await record(scenario, seed, implementation);
-  await rejections.end();
   if (recorded !== null) {
     const failure = thrown.message.replace(`${recorded.title}: `, "");
     const recording = { ...recorded, failure, where: placeOf(thrown) };
@@ -84,59 +70,39 @@ async function explain(scenario: Scenario, seed: number, thrown: Error): Promise
     console.error(`        see it: ${pathToFileURL(path).href}`);
   }
   const file = args.raft === undefined ? "" : ` --raft ${args.raft}`;
-  console.error(
-    `        again: deno task scenarios${file} --only "${scenario.name}" --seed ${seed}`,
-  );
+  const words = `${file} --only "${scenario.name}" --seed ${seed}`;
+  console.error(`        again: deno task scenarios${words}`);
 }
 
-async function playSeeds(scenario: Scenario, seeds: readonly number[], real: boolean) {
-  const row: Row = {
-    name: scenario.name,
-    seeds: seeds.length,
-    failed: [],
-    meanMs: 0,
-    longestMs: 0,
-    tookMs: 0,
-  };
+/** Plays all seeds of a scenario, and prints its row of the table. */
+async function playSeeds(scenario: Scenario): Promise<void> {
+  const failed: number[] = [];
+  // By the scenario's own clock.
+  let [meanMs, longestMs] = [0, 0];
   const startMs = performance.now();
   const reasons = new Set<string>();
   for (const seed of seeds) {
     try {
-      const durationMs = await playGuarded(scenario, seed, real);
-      row.meanMs += durationMs / seeds.length;
-      row.longestMs = Math.max(row.longestMs, durationMs);
+      const durationMs = await playGuarded(scenario, seed);
+      meanMs += durationMs / seeds.length;
+      longestMs = Math.max(longestMs, durationMs);
     } catch (thrown) {
-      row.failed.push(seed);
+      failed.push(seed);
       const { message } = thrown as Error;
       const reason = message.replace(`, seed ${seed}`, "");
       // The table has the number of seeds.
       if (!reasons.has(reason)) console.error(`FAILED  ${message}`);
       reasons.add(reason);
-      if (row.failed.length === 1 && !real) await explain(scenario, seed, thrown as Error);
+      if (failed.length === 1 && !real) await explain(scenario, seed, thrown as Error);
     }
   }
-  row.tookMs = performance.now() - startMs;
-  console.log(lineOf(row));
-  return row;
-}
-
-/** Plays the scenarios, `lanes` at a time, and returns their rows in the given order. */
-async function playAll(
-  chosen: readonly Scenario[],
-  seeds: readonly number[],
-  real: boolean,
-): Promise<Row[]> {
-  const rows: Row[] = [];
-  let next = 0;
-  const lane = async () => {
-    while (next < chosen.length) {
-      const at = next;
-      next += 1;
-      rows[at] = await playSeeds(chosen[at], seeds, real);
-    }
-  };
-  await Promise.all(Array.from({ length: real ? REAL_LANES : 1 }, lane));
-  return rows;
+  const tookMs = performance.now() - startMs;
+  const passed = `${seeds.length - failed.length} of ${seeds.length}, not ${failed.join(", ")}`;
+  const verdict = failed.length === 0 ? seeds.length : passed;
+  const times = [meanMs, longestMs, tookMs].map(seconds).join(" | ");
+  console.log(`| ${scenario.name} | ${verdict} | ${times} |`);
+  total.tookMs += tookMs;
+  total.failed += failed.length;
 }
 
 function seconds(durationMs: number): string {
@@ -147,14 +113,6 @@ const TITLES = [
   "| scenario | seeds passed | mean of its own time | longest | run time of all seeds |",
   "| --- | --- | --- | --- | --- |",
 ];
-
-function lineOf({ name, seeds, failed, meanMs, longestMs, tookMs }: Row): string {
-  const passed = `${seeds - failed.length} of ${seeds}, not ${failed.join(", ")}`;
-  const verdict = failed.length === 0 ? `${seeds}` : passed;
-  return `| ${name} | ${verdict} | ${seconds(meanMs)} | ${seconds(longestMs)} | ${
-    seconds(tookMs)
-  } |`;
-}
 
 const HELP = `Plays scenarios of Raft, and says for each which seeds failed.
 
@@ -220,16 +178,16 @@ const chosen = scenariosOf(args.assignment).filter(({ name }) =>
 );
 if (chosen.length === 0) refuse(`no scenario has "${only}" in its name`);
 console.log(TITLES.join("\n"));
-const rows = await playAll(chosen, seeds, real);
-if (rows.some(({ failed }) => failed.length > 0)) Deno.exit(1);
+const total = { tookMs: 0, failed: 0 };
+const waiting = chosen.values();
+await Promise.all(Array.from({ length: real ? REAL_LANES : 1 }, async () => {
+  for (const scenario of waiting) await playSeeds(scenario);
+}));
+if (total.failed > 0) Deno.exit(1);
 const isWhole = seed === null && only === undefined && args.assignment === undefined &&
   count >= (real ? 1 : VIRTUAL_SEEDS);
 if (isWhole && implementation === ours) {
-  const took = seconds(rows.reduce((sum, row) => sum + row.tookMs, 0));
-  await noteResult(
-    `deno task scenarios${real ? " --real" : ""}`,
-    `${rows.length} scenarios passed with ${count} ${
-      count === 1 ? "seed" : "seeds"
-    } each, in ${took}`,
-  );
+  const each = `${count} ${count === 1 ? "seed" : "seeds"} each`;
+  const result = `${chosen.length} scenarios passed with ${each}, in ${seconds(total.tookMs)}`;
+  await noteResult(`deno task scenarios${real ? " --real" : ""}`, result);
 }

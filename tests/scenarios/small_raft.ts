@@ -47,10 +47,10 @@ const HEARTBEAT_MS = 65;
 const LOOK_MS = 15;
 
 export class SmallRaft {
-  protected term = 0;
-  protected vote: number | null = null;
+  private term = 0;
+  vote: number | null = null;
   /** Entry 0 is in every log. */
-  protected log: Entry[] = [{ term: 0, command: "" }];
+  private log: Entry[] = [{ term: 0, command: "" }];
   private role: "follower" | "candidate" | "leader" = "follower";
   private commit = 0;
   private applied = 0;
@@ -101,27 +101,27 @@ export class SmallRaft {
   }
 
   /** Whether the vote of this term is still to be given, or has this candidate (paper 5.2). */
-  protected isFree(candidate: number): boolean {
+  isFree(candidate: number): boolean {
     return this.vote === null || this.vote === candidate;
   }
 
   /** Whether a log with this end has all that is committed (paper 5.4.1). */
-  protected isUpToDate(last: number, lastTerm: number): boolean {
+  isUpToDate(last: number, lastTerm: number): boolean {
     const own = this.log[this.last].term;
     return lastTerm > own || (lastTerm === own && last >= this.last);
   }
 
   /** Whether a leader may count the copies of this entry (paper 5.4.2). */
-  protected mayCount({ term }: Entry): boolean {
+  mayCount({ term }: Entry): boolean {
     return term === this.term;
   }
 
   /** Whether a leader's entry is not in the log: what follows its place goes (paper 5.3). */
-  protected isConflict(index: number, { term }: Entry): boolean {
+  isConflict(index: number, { term }: Entry): boolean {
     return this.log[index]?.term !== term;
   }
 
-  protected save(): void {
+  save(): void {
     const { term, vote, log } = this;
     this.persister.replace(utf8(JSON.stringify({ term, vote, log })));
   }

@@ -4,13 +4,14 @@
  */
 
 import { assert } from "@std/assert";
-import type { Clock } from "../../lib/base/clock.ts";
+import { type Clock, sleep } from "../../lib/base/clock.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { systemClock } from "../../lib/base/system_clock.ts";
 import type { Recording } from "../../lib/tools/failure/recording.ts";
 import { Scheduler } from "../../lib/tools/sim/scheduler.ts";
 import { type Implementation, ours } from "./implementation.ts";
 import { Recorder } from "./recorder.ts";
+import { Rejections } from "../../lib/tools/sim/rejections.ts";
 
 /** No scenario may take longer, by its own clock. */
 export const LIMIT_MS = 120_000;
@@ -49,9 +50,7 @@ export abstract class World {
   }
 
   async sleep(durationMs: number): Promise<void> {
-    await new Promise<void>((resolve) => {
-      this.clock.after(durationMs, resolve);
-    });
+    await sleep(this.clock, durationMs);
     if (this.failure !== null) throw this.failure;
   }
 
@@ -90,9 +89,7 @@ class VirtualWorld extends World {
       monotonicMs: () => scheduler.nowMs,
       wallMs: () => Math.floor(scheduler.nowMs),
       after: (delayMs, run) => scheduler.after(delayMs, "", run),
-      nextTurn: (run) => {
-        scheduler.after(0, "", run);
-      },
+      nextTurn: (run) => void scheduler.after(0, "", run),
     };
   }
 
@@ -169,15 +166,14 @@ export async function play(
   try {
     return await world.run(scenario.run);
   } catch (thrown) {
-    throw new Error(`${scenario.name}, seed ${seed}: ${errorOf(thrown).message}`, {
-      cause: thrown,
-    });
+    const { message } = errorOf(thrown);
+    throw new Error(`${scenario.name}, seed ${seed}: ${message}`, { cause: thrown });
   }
 }
 
 /**
  * Runs a scenario that fails once more on virtual time, and records it; null: it did not fail.
- * `onBegin` gets the recorder before the servers start.
+ * `onBegin` gets the recorder before the servers start. Unhandled rejections are ignored.
  */
 export async function record(
   { name, run }: Scenario,
@@ -187,10 +183,13 @@ export async function record(
 ): Promise<Recording | null> {
   const world = new VirtualWorld(seed, implementation, true);
   onBegin(world.recorder!);
+  const rejections = new Rejections();
   try {
     await world.run(run);
     return null;
   } catch (thrown) {
     return world.recorder!.recording(`${name}, seed ${seed}`, errorOf(thrown).message);
+  } finally {
+    await rejections.end();
   }
 }

@@ -6,40 +6,16 @@ import { type Failure, failureOf } from "../../lib/tools/failure/failure.ts";
 import type { RecordedCall, Recording } from "../../lib/tools/failure/recording.ts";
 import { failureHtml } from "../../lib/tools/failure/view.ts";
 import { recordedNodes } from "../../lib/tools/lab/engine/recording.ts";
-import { Rejections } from "../../lib/tools/sim/rejections.ts";
 import { type Make, ours } from "../scenarios/implementation.ts";
 import { scenarios } from "../scenarios/scenarios.ts";
 import { SmallRaft } from "../scenarios/small_raft.ts";
 import { record } from "../scenarios/world.ts";
 
-class VotesTwice extends SmallRaft {
-  protected override isFree(): boolean {
-    return true;
-  }
-}
-
-class VotesForOldLogs extends SmallRaft {
-  protected override isUpToDate(): boolean {
-    return true;
-  }
-}
-
-class Forgets extends SmallRaft {
-  protected override save(): void {}
-}
-
-class KeepsConflicts extends SmallRaft {
-  protected override isConflict(): boolean {
-    return false;
-  }
-}
-
-async function failureIn(name: string, make: Make): Promise<Failure> {
+/** Of the short solution with other rules in the place of these. */
+async function failureIn(name: string, rules: Partial<SmallRaft>): Promise<Failure> {
   const scenario = scenarios.find((one) => one.name === name)!;
-  const rejections = new Rejections();
-  const recording = await record(scenario, 1, { ...ours, make });
-  await rejections.end();
-  return failureOf(recording!);
+  const make: Make = (...given) => Object.assign(new SmallRaft(...given), rules);
+  return failureOf((await record(scenario, 1, { ...ours, make }))!);
 }
 
 function guiltyIn({ frames }: Failure): string[][] {
@@ -49,7 +25,7 @@ function guiltyIn({ frames }: Failure): string[][] {
 }
 
 Deno.test("two leaders come of a second vote: it is what is shown, and they are what follows", async () => {
-  const failure = await failureIn("many elections", (...words) => new VotesTwice(...words));
+  const failure = await failureIn("many elections", { isFree: () => true });
   assertEquals(failure.sentence, "n7 voted for itself and for n4 in term 1, figure 2");
   assertEquals(failure.rule?.title, "A server votes once in a term.");
   assertEquals(failure.reported, "term 1 has two leaders");
@@ -62,28 +38,23 @@ Deno.test("two leaders come of a second vote: it is what is shown, and they are 
 });
 
 Deno.test("other mistakes are named by the rule that broke first", async () => {
-  const forgetful = await failureIn("persistence 1", (...words) => new Forgets(...words));
+  const forgetful = await failureIn("persistence 1", { save() {} });
   assertEquals(forgetful.sentence, "n1 went back from term 1 to term 0, figure 2");
   assertEquals(forgetful.reported, "n1 applies 12 at 1, others 11");
-  const careless = await failureIn(
-    "rejoin of a partitioned leader",
-    (...words) => new VotesForOldLogs(...words),
-  );
+  const careless = await failureIn("rejoin of a partitioned leader", { isUpToDate: () => true });
   assertMatch(careless.sentence, /^n2 voted for n1 in term 3, whose log .*, section 5\.4\.1$/);
 });
 
 Deno.test("a run that waits in vain says who stood still", async () => {
-  const stuck = await failureIn("basic agreement", (...words) => new KeepsConflicts(...words));
+  const stuck = await failureIn("basic agreement", { isConflict: () => false });
   assertEquals(
     stuck.sentence,
     "n4 applied command 1, and n1, n2, n3 and n5 never did, section 5.3",
   );
   assertEquals(stuck.reported, "no agreement on 100 by 5 servers");
   const failure = "no leader within 5 s";
-  assertEquals(
-    failureOf({ ...NOTHING, failure }).sentence,
-    "no server asks for votes, section 5.2",
-  );
+  const silent = failureOf({ ...NOTHING, failure });
+  assertEquals(silent.sentence, "no server asks for votes, section 5.2");
   const votes = [0, 1].map((voter) => ({ atMs: voter, voter, candidate: voter, term: 3 }));
   const split = failureOf({ ...NOTHING, failure, votes });
   assertEquals(split.sentence, "a term had candidates, and none got a majority, section 5.2");
@@ -92,19 +63,13 @@ Deno.test("a run that waits in vain says who stood still", async () => {
   assertEquals(won.sentence, "n2 got 2 of 3 votes in term 3, and does not lead, section 5.2");
 });
 
+const FOLLOWER = { atMs: 0, up: true, isLeader: false, term: 1, reaches: [] };
 const NOTHING: Recording = {
   title: "a run",
   failure: "",
   endMs: 900,
   servers: 3,
-  states: [0, 1, 2].map((server) => ({
-    atMs: 0,
-    server,
-    up: true,
-    isLeader: false,
-    term: 1,
-    reaches: [],
-  })),
+  states: [0, 1, 2].map((server) => ({ ...FOLLOWER, server })),
   applied: [],
   calls: [],
 };

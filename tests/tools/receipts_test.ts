@@ -74,13 +74,10 @@ Deno.test("receipts: a partition without a leader is waited for as long as --tim
     const metadata = { clusterId: "c", version: 1, topics: [topicOf("t")], brokers, managers: [] };
     const batch = new BatchBuilder();
     batch.add(null, utf8("a"), 0);
+    const batches = [batch.finish()];
     const answers: Readonly<Record<string, Packable>> = {
       [listOffsetsMethod.name]: listOffsetsMethod.answer.encode({ offset: 1 }),
-      [fetchMethod.name]: fetchMethod.answer.encode({
-        batches: [batch.finish()],
-        startOffset: 0,
-        endOffset: 1,
-      }),
+      [fetchMethod.name]: fetchMethod.answer.encode({ batches, startOffset: 0, endOffset: 1 }),
     };
     // It loses its leader again after the first answer.
     const ledMs = { [listOffsetsMethod.name]: 40_000, [fetchMethod.name]: 80_000 };
@@ -92,12 +89,8 @@ Deno.test("receipts: a partition without a leader is waited for as long as --tim
       if (clock.nowMs > ledMs[method]) return answers[method];
       throw new TrilogError("not_leader", "Cannot answer: there is no leader");
     };
-    const client = Client.unconnected({
-      bootstrap: ["m1:1"],
-      caller: { call },
-      clock,
-      random: new Prng(1),
-    });
+    const random = new Prng(1);
+    const client = Client.unconnected({ bootstrap: ["m1:1"], caller: { call }, clock, random });
     const receipts = new Receipts();
     receipts.add(receipt(0, "a"));
     return clock.settle(receipts.check(topicsOf(client, patienceMs))).finally(() => client.close());

@@ -35,11 +35,7 @@ export interface Workload {
 
 export async function runWorkload(world: World, workload: Workload): Promise<void> {
   const { clients, servers, unreliable = false, snapshotAtBytes } = workload;
-  const cluster = new KvCluster(world, {
-    reliable: !unreliable,
-    ...(servers === undefined ? {} : { size: servers }),
-    ...(snapshotAtBytes === undefined ? {} : { snapshotAtBytes }),
-  });
+  const cluster = new KvCluster(world, { size: servers, reliable: !unreliable, snapshotAtBytes });
   for (let round = 0; round < ROUNDS; round += 1) {
     let stopped = false;
     const isStopped = () => stopped;

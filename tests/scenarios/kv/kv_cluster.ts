@@ -1,7 +1,6 @@
 /** Key-value servers and their clients on one network. */
 
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { textOf } from "../../../lib/base/bytes.ts";
+import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { HistoryRecorder } from "../../../lib/tools/check/recorder.ts";
 import type { Peer } from "../../../lib/consensus/embedded/mod.ts";
 import { Fleet } from "../fleet.ts";
@@ -14,9 +13,9 @@ const CALL_MS = 1000;
 const PAUSE_MS = 25;
 
 export interface KvOptions {
-  readonly size?: number;
+  readonly size?: number | undefined;
   readonly reliable?: boolean;
-  readonly snapshotAtBytes?: number;
+  readonly snapshotAtBytes?: number | undefined;
 }
 
 export class KvCluster extends Fleet {

@@ -17,6 +17,27 @@ export interface Bar {
   readonly fails?: string | true;
 }
 
+export type At = Bar["at"];
+
+export const read = (output: Value, at: At): Bar => ({ f: "read", output, at });
+export const write = (input: Value, at: At): Bar => ({ f: "write", input, at });
+
+export function append(input: Value, output: Value, at: At): Bar {
+  return { f: "append", input, output, at };
+}
+
+export function readAt(input: number, output: Value, at: At): Bar {
+  return { f: "read", input, output, at };
+}
+
+export function deposit(key: string, input: Value, at: At): Bar {
+  return { f: "deposit", key, input, at };
+}
+
+export function balance(key: string, output: Value, at: At): Bar {
+  return { f: "balance", key, output, at };
+}
+
 export function eventsOf(bars: readonly Bar[]): HistoryEvent[] {
   const events: HistoryEvent[] = [];
   for (const [number, bar] of bars.entries()) {
@@ -26,17 +47,10 @@ export function eventsOf(bars: readonly Bar[]): HistoryEvent[] {
     const [calledMs, returnedMs] = bar.at;
     events.push({ ...common, type: "invoke", value: input, timeMs: calledMs, error: null });
     if (returnedMs === undefined) continue;
-    events.push(
-      fails === undefined
-        ? { ...common, type: "ok", value: output, timeMs: returnedMs, error: null }
-        : {
-          ...common,
-          type: "fail",
-          value: null,
-          timeMs: returnedMs,
-          error: fails === true ? null : fails,
-        },
-    );
+    const ending = fails === undefined
+      ? { type: "ok" as const, value: output, error: null }
+      : { type: "fail" as const, value: null, error: fails === true ? null : fails };
+    events.push({ ...common, ...ending, timeMs: returnedMs });
   }
   return events.sort((left, right) => left.timeMs! - right.timeMs!);
 }

@@ -8,39 +8,16 @@ import { throwsWith } from "../../refusals.ts";
 
 /** What the forms have in common. */
 function essence({ process, f, key, input, outcome, output, error }: Operation) {
-  return { process, f, key, input, outcome, output, error };
+  return [process, f, key, input, outcome, output, error];
 }
 
-const EXPECTED = [
-  { process: "0", f: "write", key: null, input: 1, outcome: "ok", output: 1, error: null },
-  { process: "1", f: "read", key: null, input: null, outcome: "ok", output: 1, error: null },
-  {
-    process: "2",
-    f: "cas",
-    key: null,
-    input: [1, 2],
-    outcome: "fail",
-    output: null,
-    error: "no reason given",
-  },
-  {
-    process: "0",
-    f: "cas",
-    key: null,
-    input: [1, 3],
-    outcome: "unknown",
-    output: null,
-    error: "timed-out",
-  },
-  {
-    process: "1",
-    f: "read",
-    key: null,
-    input: null,
-    outcome: "unknown",
-    output: null,
-    error: null,
-  },
+/** `reason`: of the failed compare-and-set. */
+const expected = (reason: string | null) => [
+  ["0", "write", null, 1, "ok", 1, null],
+  ["1", "read", null, null, "ok", 1, null],
+  ["2", "cas", null, [1, 2], "fail", null, reason],
+  ["0", "cas", null, [1, 3], "unknown", null, "timed-out"],
+  ["1", "read", null, null, "unknown", null, null],
 ];
 
 const JSON_LINES = `
@@ -80,40 +57,29 @@ const JEPSEN_MAPS = `{:process 0, :type :invoke, :f :write, :value 1, :time 1000
 {:process 1, :type :invoke, :f :read}
 `;
 
-for (
-  const [form, text] of Object.entries({
-    "json": JSON_LINES,
-    "jepsen-log": JEPSEN_LOG,
-    "jepsen-maps": JEPSEN_MAPS,
-  })
-) {
+const FORMS = { "json": JSON_LINES, "jepsen-log": JEPSEN_LOG, "jepsen-maps": JEPSEN_MAPS };
+
+for (const [form, text] of Object.entries(FORMS)) {
   Deno.test(`the form ${form} is detected and read`, () => {
     const history = readHistory(text);
     assertEquals(history.form, form);
     // Only our own clients say by a failure without a reason that the value was another one.
-    const silent = (operation: object) => ({ ...operation, error: null });
-    const expected = form === "json" ? EXPECTED.with(2, silent(EXPECTED[2]) as never) : EXPECTED;
-    assertEquals(history.operations.map(essence), expected as unknown[]);
+    const reason = form === "json" ? null : "no reason given";
+    assertEquals(history.operations.map(essence), expected(reason));
   });
 }
 
 Deno.test("times are milliseconds, in Jepsen's maps nanoseconds", () => {
   const timesOf = (text: string) =>
-    readHistory(text).operations.slice(0, 2).map((operation) => [
-      operation.calledMs,
-      operation.returnedMs,
-    ]);
+    readHistory(text).operations.slice(0, 2).map((one) => [one.calledMs, one.returnedMs]);
   assertEquals(timesOf(JSON_LINES), [[1, 2], [1.5, 2]]);
   assertEquals(timesOf(JEPSEN_MAPS), timesOf(JSON_LINES));
   assertEquals(timesOf(JEPSEN_LOG), [[null, null], [null, null]]);
 });
 
 Deno.test("positions count events, and what is not known never returns", () => {
-  const positions = readHistory(JEPSEN_LOG).operations.map(({ number, calledAt, returnedAt }) => [
-    number,
-    calledAt,
-    returnedAt,
-  ]);
+  const { operations } = readHistory(JEPSEN_LOG);
+  const positions = operations.map((one) => [one.number, one.calledAt, one.returnedAt]);
   assertEquals(positions, [[0, 0, 2], [1, 1, 3], [2, 4, 5], [3, 6, null], [4, 8, null]]);
 });
 
@@ -213,10 +179,8 @@ Deno.test("Jepsen's maps are read with comments, in a vector or a list, on any l
     assertEquals(readHistory(text).form, "jepsen-maps");
     assertEquals(readHistory(text).operations.map(({ output }) => output), [1, 1], text);
     assertEquals(verdictOf(text), "linearizable", text);
-    assertEquals(
-      verdictOf(text.replace(/:value 1(?=,?\s+:process 1)/, ":value 2")),
-      "not_linearizable",
-    );
+    const wrong = text.replace(/:value 1(?=,?\s+:process 1)/, ":value 2");
+    assertEquals(verdictOf(wrong), "not_linearizable");
   }
 });
 
@@ -260,11 +224,8 @@ Deno.test("values of independent keys are registers of their own", () => {
     "0 :invoke :cas [0 [2 3]]",
     "0 :ok :cas [0 [2 3]]",
   );
-  const { operations } = readHistory(text);
-  assertEquals(operations.map(({ key, input }) => [key, input]), [["0", 2], ["k", 7], ["0", null], [
-    "0",
-    [2, 3],
-  ]]);
+  const inputs = readHistory(text).operations.map(({ key, input }) => [key, input]);
+  assertEquals(inputs, [["0", 2], ["k", 7], ["0", null], ["0", [2, 3]]]);
   assertEquals(verdictOf(text), "linearizable");
   assertEquals(verdictOf(text.replace(":ok :read [0 2]", ":ok :read [0 7]")), "not_linearizable");
   // Pairs as values of one register: its reads are invoked without a key.

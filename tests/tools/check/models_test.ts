@@ -5,9 +5,17 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { checkHistory } from "../../../lib/tools/check/linearizability.ts";
 import type { ModelName } from "../../../lib/tools/check/models/models.ts";
 import type { Value } from "../../../lib/tools/check/values.ts";
-import { type Bar, historyOf } from "./bars.ts";
-
-type At = Bar["at"];
+import {
+  append,
+  type At,
+  balance,
+  type Bar,
+  deposit,
+  historyOf,
+  read,
+  readAt,
+  write,
+} from "./bars.ts";
 
 /** Each sentence with its bars: those under `yes` are linearizable, those under `no` are not. */
 interface Cases {
@@ -25,8 +33,6 @@ function testCases(model: ModelName, { yes, no }: Cases): void {
   }
 }
 
-const read = (output: Value, at: At): Bar => ({ f: "read", output, at });
-const write = (input: Value, at: At): Bar => ({ f: "write", input, at });
 const cas = (old: Value, next: Value, at: At): Bar => ({ f: "cas", input: [old, next], at });
 
 testCases("register", {
@@ -204,8 +210,6 @@ testCases("kv", {
   },
 });
 
-const append = (input: Value, output: Value, at: At): Bar => ({ f: "append", input, output, at });
-const readAt = (input: number, output: Value, at: At): Bar => ({ f: "read", input, output, at });
 const end = (output: number, at: At): Bar => ({ f: "end", output, at });
 
 testCases("queue", {
@@ -259,9 +263,7 @@ testCases("queue", {
   },
 });
 
-const deposit = (key: string, input: Value, at: At): Bar => ({ f: "deposit", key, input, at });
 const withdraw = (key: string, input: Value, at: At): Bar => ({ f: "withdraw", key, input, at });
-const balance = (key: string, output: Value, at: At): Bar => ({ f: "balance", key, output, at });
 const transfer = (from: string, to: string, amount: Value, at: At): Bar => ({
   f: "transfer",
   input: { from, to, amount },

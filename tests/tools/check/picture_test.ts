@@ -4,7 +4,7 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { checkHistory } from "../../../lib/tools/check/linearizability.ts";
 import type { ModelName } from "../../../lib/tools/check/models/models.ts";
 import { pictureOf } from "../../../lib/tools/check/picture.ts";
-import { type Bar, historyOf } from "./bars.ts";
+import { type Bar, historyOf, read, write } from "./bars.ts";
 
 function pageOf(bars: readonly Bar[], model: ModelName = "kv", maxSteps = 100_000): string {
   return pictureOf(checkHistory(historyOf(bars), model, { maxSteps }));
@@ -104,13 +104,10 @@ Deno.test("whatever histories hold stays text", () => {
 });
 
 Deno.test("of a long history the picture shows what lies around the window", () => {
-  const bars: Bar[] = Array.from({ length: 2_000 }, (_, n) => ({
-    process: "a",
-    f: "write",
-    input: n,
-    at: [n * 2 + 1, n * 2 + 2],
-  }));
-  bars.push({ process: "b", f: "read", output: -1, at: [3_000.5, 3_000.6] });
+  const bars = Array.from({ length: 2_000 }, (_, n): Bar => {
+    return { ...write(n, [n * 2 + 1, n * 2 + 2]), process: "a" };
+  });
+  bars.push({ ...read(-1, [3_000.5, 3_000.6]), process: "b" });
   const page = pageOf(bars, "register");
   assertEquals(faultOf(page), null);
   assertEquals(page.match(/<g class="operation/g)?.length, 400);

@@ -17,39 +17,27 @@ const skipped = ignore ? ` (SKIPPED: there is no ${DATA})` : "";
 const LINEARIZABLE = new Set([2, 5, 7, 18, 25, 31, 38, 45, 48, 49]);
 
 /** Far above what any of them takes, far below what is allowed. */
-const MAX_STEPS = 1_000_000;
-const MEMORY_BYTES = 64 * 1024 * 1024;
+const BUDGET = { maxSteps: 1_000_000, memoryBytes: 64 * 1024 * 1024 };
 
 function verdictOf(file: string, model: ModelName): string {
   const { operations } = readHistory(Deno.readTextFileSync(join(DATA, file)));
-  const report = checkHistory(operations, model, {
-    maxSteps: MAX_STEPS,
-    memoryBytes: MEMORY_BYTES,
-  });
+  const report = checkHistory(operations, model, BUDGET);
   if (report.violation !== null) assertEquals(report.violation.isSmallest, true, file);
   return report.verdict;
 }
 
-Deno.test({
-  name: `all 51 registers of etcd get the right verdict${skipped}`,
-  ignore,
-  fn() {
-    for (let number = 0; number <= 50; number += 1) {
-      const file = `etcd_${String(number).padStart(3, "0")}.log`;
-      const expected = LINEARIZABLE.has(number) ? "linearizable" : "not_linearizable";
-      assertEquals(verdictOf(file, "register"), expected, file);
-    }
-  },
+Deno.test(`all 51 registers of etcd get the right verdict${skipped}`, { ignore }, () => {
+  for (let number = 0; number <= 50; number += 1) {
+    const file = `etcd_${String(number).padStart(3, "0")}.log`;
+    const expected = LINEARIZABLE.has(number) ? "linearizable" : "not_linearizable";
+    assertEquals(verdictOf(file, "register"), expected, file);
+  }
 });
 
-Deno.test({
-  name: `all four key-value histories get the right verdict${skipped}`,
-  ignore,
-  fn() {
-    assertEquals(verdictOf("kv_c01-ok.txt", "kv"), "linearizable");
-    assertEquals(verdictOf("kv_c01-bad.txt", "kv"), "not_linearizable");
-    assertEquals(verdictOf("kv_c10-ok.txt", "kv"), "linearizable");
-    assertEquals(verdictOf("kv_c10-bad.txt", "kv"), "not_linearizable");
-    assert(Deno.memoryUsage().heapTotal < 2 ** 30, "none of it needs a gibibyte");
-  },
+Deno.test(`all four key-value histories get the right verdict${skipped}`, { ignore }, () => {
+  assertEquals(verdictOf("kv_c01-ok.txt", "kv"), "linearizable");
+  assertEquals(verdictOf("kv_c01-bad.txt", "kv"), "not_linearizable");
+  assertEquals(verdictOf("kv_c10-ok.txt", "kv"), "linearizable");
+  assertEquals(verdictOf("kv_c10-bad.txt", "kv"), "not_linearizable");
+  assert(Deno.memoryUsage().heapTotal < 2 ** 30, "none of it needs a gibibyte");
 });

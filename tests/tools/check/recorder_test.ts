@@ -1,19 +1,15 @@
 /** Recording what clients do, and reading it back. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import type { Clock } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { operationsOf, readHistory } from "../../../lib/tools/check/history.ts";
 import { checkHistory } from "../../../lib/tools/check/linearizability.ts";
 import { HistoryRecorder } from "../../../lib/tools/check/recorder.ts";
 
 /** Every look at it is a millisecond later. */
-function tickingClock(): Clock {
+function tickingClock() {
   let nowMs = 0;
-  const never = () => {
-    throw new Error("a recorder sets no timers");
-  };
-  return { monotonicMs: () => nowMs += 1, wallMs: never, after: never, nextTurn: never };
+  return { monotonicMs: () => nowMs += 1 };
 }
 
 Deno.test("a recorder writes JSON lines with process, type, f, key, value, time and error", () => {

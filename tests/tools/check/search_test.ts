@@ -10,7 +10,7 @@ import {
   type Violation,
 } from "../../../lib/tools/check/linearizability.ts";
 import { MODEL_NAMES, type ModelName, modelNamed } from "../../../lib/tools/check/models/models.ts";
-import { type Bar, historyOf } from "./bars.ts";
+import { type Bar, historyOf, read, write } from "./bars.ts";
 import { hasAnOrder } from "./every_order.ts";
 import { simulatedHistory } from "./simulated.ts";
 
@@ -185,21 +185,15 @@ Deno.test("the same history gives the same report", () => {
 });
 
 Deno.test("many equal operations of unknown outcome do not multiply the work", () => {
-  const bars: Bar[] = Array.from({ length: 60 }, (_, n) => ({
-    f: "write",
-    input: n % 2,
-    at: [n + 1],
-  }));
-  bars.push({ f: "read", output: 7, at: [100, 101] });
+  const bars = Array.from({ length: 60 }, (_, n) => write(n % 2, [n + 1]));
+  bars.push(read(7, [100, 101]));
   const report = checkHistory(historyOf(bars), "register", { maxSteps: 100_000 });
   assertEquals(report.verdict, "not_linearizable");
 });
 
 Deno.test("operations that observe do not multiply the work", () => {
-  const bars = Array.from({ length: 40 }, (_, n): Bar => {
-    return { f: "read", output: null, at: [n + 1, n + 100] };
-  });
-  bars.push({ f: "read", output: 7, at: [200, 201] });
+  const bars = Array.from({ length: 40 }, (_, n) => read(null, [n + 1, n + 100]));
+  bars.push(read(7, [200, 201]));
   const { verdict, configurations } = checkHistory(historyOf(bars), "register");
   assertEquals([verdict, configurations], ["not_linearizable", 40]);
 });

@@ -18,11 +18,7 @@ export interface SimulationOptions {
   readonly unknown: number;
 }
 
-interface Request {
-  readonly f: string;
-  readonly key?: string;
-  readonly input?: Value;
-}
+type Request = Pick<Bar, "f" | "key" | "input">;
 
 /** An answer, or how it fails. */
 type Reply = { readonly output: Value } | { readonly fails: string | true };
@@ -40,13 +36,11 @@ export function simulatedHistory(
 ): HistoryEvent[] {
   const object = OBJECTS[model](options.keys);
   const plans = planned(random, options).sort((left, right) => left.point - right.point);
-  const bars = plans.flatMap(({ process, at, point }): Bar[] => {
+  const bars = plans.map(({ process, at, point }): Bar => {
     const request = object.request(random);
-    if (point === Infinity) return [{ process, ...request, at }];
-    const reply = object.answer(request);
-    return at.length === 1
-      ? [{ process, ...request, at }]
-      : [{ process, ...request, ...reply, at }];
+    // The reply to an operation of unknown outcome makes no event.
+    const reply = point === Infinity ? {} : object.answer(request);
+    return { process, ...request, ...reply, at };
   });
   return eventsOf(bars);
 }
@@ -67,13 +61,12 @@ function planned(random: Prng, { clients, operations, unknown }: SimulationOptio
     const call = one.time + random.next();
     const point = call + random.next() * 3;
     const answer = point + random.next();
+    one.time = answer;
     if (random.chance(unknown)) {
       one.life += 1;
-      one.time = answer;
       const never = random.chance(0.3);
       return { process, at: [call], point: never ? Infinity : point + random.next() * 10 };
     }
-    one.time = answer;
     return { process, at: [call, answer], point };
   });
 }
@@ -91,12 +84,12 @@ function simulatedRegister(keys: number): SimulatedObject {
     request(random) {
       const key = String(random.below(keys));
       const f = random.pick(["read", "write", "cas"]);
-      const input = f === "read"
-        ? null
-        : f === "write"
-        ? random.below(4)
-        : [random.below(4), random.below(4)];
-      return { f, key, input };
+      if (f === "read") return { f, key };
+      return {
+        f,
+        key,
+        input: f === "write" ? random.below(4) : [random.below(4), random.below(4)],
+      };
     },
     answer({ f, key = "", input = null }) {
       const value = values.get(key) ?? null;
@@ -135,11 +128,8 @@ function simulatedMap(keys: number): SimulatedObject {
 }
 
 function simulatedQueue(keys: number): SimulatedObject {
-  const logs = new Map<string, Value[]>();
-  const logOf = (key: string) => {
-    if (!logs.has(key)) logs.set(key, []);
-    return logs.get(key)!;
-  };
+  const logs: Record<string, Value[]> = {};
+  const logOf = (key: string) => logs[key] ??= [];
   let made = 0;
   return {
     request(random) {

@@ -1,137 +1,88 @@
 /** The operations that are shown when there is no order: those that contradict each other. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
 import { explain } from "../../../lib/tools/check/explain.ts";
 import { operationsOf } from "../../../lib/tools/check/history.ts";
-import { checkHistory, type Violation } from "../../../lib/tools/check/linearizability.ts";
+import { checkHistory } from "../../../lib/tools/check/linearizability.ts";
 import { describeOperation } from "../../../lib/tools/check/models/model.ts";
 import type { ModelName } from "../../../lib/tools/check/models/models.ts";
-import { type Bar, historyOf } from "./bars.ts";
+import { append, balance, type Bar, deposit, historyOf, read, readAt, write } from "./bars.ts";
 import { simulatedHistory } from "./simulated.ts";
 
-function violationOf(bars: readonly Bar[], model: ModelName): Violation {
-  const { violation } = checkHistory(historyOf(bars), model);
-  assert(violation !== null);
-  return violation;
-}
-
-const cases: readonly {
-  readonly sentence: string;
-  readonly model: ModelName;
-  readonly bars: readonly Bar[];
-  readonly window: readonly string[];
-}[] = [
-  {
-    sentence: "a stale read and the write that it missed",
-    model: "register",
-    bars: [
-      { f: "write", input: 1, at: [1, 2] },
-      { f: "read", output: 1, at: [3, 4] },
-      { f: "write", input: 2, at: [5, 6] },
-      { f: "read", output: 1, at: [7, 8] },
-      { f: "read", output: 2, at: [9, 10] },
-      { f: "write", input: 3, at: [11, 12] },
-    ],
-    window: ["write 2 -> ok", "read -> 1"],
-  },
-  {
-    sentence: "a value from nowhere by itself",
-    model: "register",
-    bars: [
-      { f: "write", input: 1, at: [1, 2] },
-      { f: "read", output: 9, at: [3, 4] },
-      { f: "read", output: 1, at: [5, 6] },
-    ],
-    window: ["read -> 9"],
-  },
-  {
-    sentence: "two reads that go back, without the write that both overlap",
-    model: "register",
-    bars: [
-      { f: "write", input: 1, at: [1, 2] },
-      { f: "write", input: 2, at: [3, 8] },
-      { f: "read", output: 2, at: [4, 5] },
-      { f: "read", output: 1, at: [6, 7] },
-    ],
-    window: ["read -> 2", "read -> 1"],
-  },
-  {
-    sentence: "a lost update with both updates",
-    model: "bank",
-    bars: [
-      { f: "deposit", key: "a", input: 1, at: [1, 4] },
-      { f: "deposit", key: "b", input: 5, at: [2, 3] },
-      { f: "deposit", key: "a", input: 1, at: [5, 6] },
-      { f: "balance", key: "b", output: 5, at: [7, 8] },
-      { f: "balance", key: "a", output: 1, at: [9, 10] },
-    ],
-    window: ['deposit "a" 1 -> ok', 'deposit "a" 1 -> ok', 'balance "a" -> 1'],
-  },
-  {
-    sentence: "a message that was acknowledged and is gone",
-    model: "queue",
-    bars: [
-      { f: "append", input: "a", output: 0, at: [1, 2] },
-      { f: "append", input: "b", output: 1, at: [3, 4] },
-      { f: "read", input: 0, output: "a", at: [5, 6] },
-      { f: "read", input: 1, output: null, at: [7, 8] },
-    ],
-    window: ['append "b" -> 1', "read 1 -> null"],
-  },
-  {
-    sentence: "a write of unknown outcome is not named where it does not matter",
-    model: "register",
-    bars: [
-      { f: "write", input: 5, at: [1] },
-      { f: "write", input: 2, at: [3, 4] },
-      { f: "read", output: 2, at: [5, 6] },
-      { f: "read", output: null, at: [7, 8] },
-    ],
-    window: ["read -> 2", "read -> null"],
-  },
-  {
-    sentence: "nothing that is wrong by itself, later",
-    model: "register",
-    bars: [
-      { f: "write", input: 1, at: [1, 2] },
-      { f: "write", input: 2, at: [3, 4] },
-      { f: "read", output: 1, at: [5, 8] },
-      { f: "read", output: 77, at: [6, 10] },
-    ],
-    window: ["write 2 -> ok", "read -> 1"],
-  },
-  {
-    sentence: "an answer that came after the order got stuck because of it",
-    model: "queue",
-    bars: [
-      { f: "append", input: "m", at: [1] },
-      { f: "append", input: "y", output: 1, at: [2, 3] },
-      { f: "read", input: 1, output: "y", at: [4, 5] },
-      { f: "read", input: 0, output: "q", at: [6, 7] },
-    ],
-    window: ['read 0 -> "q"'],
-  },
-  {
-    sentence: "a message that is further back than there are others",
-    model: "queue",
-    bars: [
-      { f: "append", input: "m", at: [1] },
-      { f: "append", input: "y", output: 1, at: [2, 3] },
-      { f: "append", input: "z", output: 3, at: [4, 5] },
-      { f: "read", input: 2, output: "m", at: [6, 7] },
-    ],
-    window: ['read 2 -> "m"'],
-  },
-];
-
-for (const { sentence, model, bars, window } of cases) {
+/** `window`: the operations of these bars that are shown. */
+function shows(sentence: string, model: ModelName, bars: readonly Bar[], window: string[]): void {
   Deno.test(`the window shows ${sentence}`, () => {
-    const violation = violationOf(bars, model);
-    assertEquals(violation.window.map((operation) => describeOperation(operation)), window);
-    assertEquals(violation.isSmallest, true);
+    const { violation } = checkHistory(historyOf(bars), model);
+    assertEquals(violation?.window.map((operation) => describeOperation(operation)), window);
+    assertEquals(violation?.isSmallest, true);
   });
 }
+
+shows("a stale read and the write that it missed", "register", [
+  write(1, [1, 2]),
+  read(1, [3, 4]),
+  write(2, [5, 6]),
+  read(1, [7, 8]),
+  read(2, [9, 10]),
+  write(3, [11, 12]),
+], ["write 2 -> ok", "read -> 1"]);
+
+shows("a value from nowhere by itself", "register", [
+  write(1, [1, 2]),
+  read(9, [3, 4]),
+  read(1, [5, 6]),
+], ["read -> 9"]);
+
+shows("two reads that go back, without the write that both overlap", "register", [
+  write(1, [1, 2]),
+  write(2, [3, 8]),
+  read(2, [4, 5]),
+  read(1, [6, 7]),
+], ["read -> 2", "read -> 1"]);
+
+shows("a lost update with both updates", "bank", [
+  deposit("a", 1, [1, 4]),
+  deposit("b", 5, [2, 3]),
+  deposit("a", 1, [5, 6]),
+  balance("b", 5, [7, 8]),
+  balance("a", 1, [9, 10]),
+], ['deposit "a" 1 -> ok', 'deposit "a" 1 -> ok', 'balance "a" -> 1']);
+
+shows("a message that was acknowledged and is gone", "queue", [
+  append("a", 0, [1, 2]),
+  append("b", 1, [3, 4]),
+  readAt(0, "a", [5, 6]),
+  readAt(1, null, [7, 8]),
+], ['append "b" -> 1', "read 1 -> null"]);
+
+shows("a write of unknown outcome is not named where it does not matter", "register", [
+  write(5, [1]),
+  write(2, [3, 4]),
+  read(2, [5, 6]),
+  read(null, [7, 8]),
+], ["read -> 2", "read -> null"]);
+
+shows("nothing that is wrong by itself, later", "register", [
+  write(1, [1, 2]),
+  write(2, [3, 4]),
+  read(1, [5, 8]),
+  read(77, [6, 10]),
+], ["write 2 -> ok", "read -> 1"]);
+
+shows("an answer that came after the order got stuck because of it", "queue", [
+  append("m", null, [1]),
+  append("y", 1, [2, 3]),
+  readAt(1, "y", [4, 5]),
+  readAt(0, "q", [6, 7]),
+], ['read 0 -> "q"']);
+
+shows("a message that is further back than there are others", "queue", [
+  append("m", null, [1]),
+  append("y", 1, [2, 3]),
+  append("z", 3, [4, 5]),
+  readAt(2, "m", [6, 7]),
+], ['read 2 -> "m"']);
 
 Deno.test("the window of a long history is as small as that of a short one", () => {
   const options = { clients: 6, operations: 2_000, keys: 1, unknown: 0.002 };
@@ -144,9 +95,7 @@ Deno.test("the window of a long history is as small as that of a short one", () 
 });
 
 Deno.test("of a window that is long only the beginning is listed", () => {
-  const bars = Array.from({ length: 50 }, (_, n): Bar => {
-    return { f: "append", input: n, output: n, at: [n * 2, n * 2 + 1] };
-  });
+  const bars = Array.from({ length: 50 }, (_, n) => append(n, n, [n * 2, n * 2 + 1]));
   bars.push({ f: "end", output: 0, at: [200, 201] });
   let asked = 0;
   const isOutOfTime = () => (asked += 1) > 1;
@@ -156,11 +105,7 @@ Deno.test("of a window that is long only the beginning is listed", () => {
 });
 
 Deno.test("without a budget for more, the window is all that was looked at", () => {
-  const bars: Bar[] = [
-    { f: "write", input: 1, at: [1, 2] },
-    { f: "write", input: 2, at: [3, 4] },
-    { f: "read", output: 1, at: [5, 6] },
-  ];
+  const bars = [write(1, [1, 2]), write(2, [3, 4]), read(1, [5, 6])];
   let asked = 0;
   const isOutOfTime = () => (asked += 1) > 1;
   const { violation } = checkHistory(historyOf(bars), "register", { isOutOfTime });
@@ -186,7 +131,7 @@ Deno.test("a violation is explained in words", () => {
 });
 
 Deno.test("what is linearizable is said in one line, what is unknown with what ran out", () => {
-  const bars: Bar[] = [{ f: "write", input: 1, at: [1, 2] }];
+  const bars: Bar[] = [write(1, [1, 2])];
   assertEquals(explain(checkHistory(historyOf(bars), "register")), [
     "linearizable: 1 operation on 1 object",
   ]);

@@ -14,10 +14,7 @@ export async function cleanRun(
 
 /** The faults and operations of several such runs together. */
 export async function cleanRuns(seeds: readonly number[], options: SimOverrides["options"] = {}) {
-  const sums = {
-    faultsFired: {} as Record<string, number>,
-    operations: {} as Record<string, number>,
-  };
+  const sums: Record<string, Record<string, number>> = { faultsFired: {}, operations: {} };
   for (const seed of seeds) {
     const result = await cleanRun(seed, options);
     for (const part of ["faultsFired", "operations"] as const) {

@@ -22,11 +22,7 @@ Deno.test(`${CLUSTER_SEEDS} seeds of the whole cluster lose nothing and go on af
 const DENSE = { system: "cluster", faultsMs: 12_000, faultEveryMs: 600 } as const;
 
 const REGRESSIONS = [
-  [
-    41,
-    ["wipe", "partition", "move"],
-    "a voter's replica was deleted: its promotion was unreported",
-  ],
+  [41, ["wipe", "partition", "move"], "a voter whose promotion was unreported was deleted"],
   [146, null, "a founder that was moved away from never founded"],
   [220, null, "the same, after two brokers were retired"],
   [4, ["new_address", "wipe"], "a member that had moved was not dialled while there was no leader"],
@@ -35,8 +31,7 @@ const REGRESSIONS = [
 
 for (const [seed, kinds, fault] of REGRESSIONS) {
   Deno.test(`seed ${seed} of the cluster is clean: ${fault}`, async () => {
-    const options = kinds === null ? DENSE : { ...DENSE, kinds };
-    await cleanRun(seed, options);
+    await cleanRun(seed, kinds === null ? DENSE : { ...DENSE, kinds });
   });
 }
 

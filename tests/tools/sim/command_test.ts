@@ -7,12 +7,11 @@ import {
   assertNotEquals,
   assertStringIncludes,
 } from "@std/assert";
-import type { CommandTable } from "../../../lib/tools/cli/program.ts";
 import { simulate } from "../../../lib/tools/sim/simulate.ts";
 import { temporaryFile } from "../../surroundings.ts";
 import { runAmong } from "../cli/fake_terminal.ts";
 
-const commands: CommandTable = { sim: () => import("../../../cmd/sim.ts") };
+const commands = { sim: () => import("../../../cmd/sim.ts") };
 
 const run = (...words: string[]) => runAmong(commands, "sim", ...words);
 

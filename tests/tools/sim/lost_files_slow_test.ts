@@ -14,11 +14,8 @@ Deno.test("a group whose directory is removed is quarantined alone, and begins a
 });
 
 Deno.test("a store's node without its group returns as another one", async () => {
-  const { faultsFired } = await cleanRuns(seedsFrom(1, 4), {
-    ...small,
-    system: "kv",
-    kinds: ["delete_group", "power"],
-  });
+  const kinds = ["delete_group", "power"] as const;
+  const { faultsFired } = await cleanRuns(seedsFrom(1, 4), { ...small, system: "kv", kinds });
   assert(faultsFired["rebuild"] >= 2);
 });
 

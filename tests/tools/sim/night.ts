@@ -119,9 +119,8 @@ async function store(): Promise<void> {
 function textOf([system, { seeds, last, hours, faults, failed }]: [SystemName, Sum]): string {
   const verdict = failed.length === 0 ? "none failed" : `failed: ${failed.join(", ")}`;
   const amount = `${seeds.toLocaleString("en-US")} seeds up to ${last}`;
-  return `${system} ${amount}, ${hours.toFixed(1)} h, ${
-    faults.toLocaleString("en-US")
-  } faults, ${verdict}`;
+  const load = `${hours.toFixed(1)} h, ${faults.toLocaleString("en-US")} faults`;
+  return `${system} ${amount}, ${load}, ${verdict}`;
 }
 
 /** Ends the run; seeds that are not done do not count. */

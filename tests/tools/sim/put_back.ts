@@ -11,6 +11,7 @@ import { DENSE_FROM } from "../../../lib/tools/sim/seed_options.ts";
 import { MUTANTS } from "../../mutants/mutants.ts";
 import { copyOfTree, mutated } from "../../mutants/tree.ts";
 import { noteResult } from "../../readme_table.ts";
+import { runDeno } from "../../programs.ts";
 
 interface Mistake {
   readonly system: SystemName;
@@ -45,6 +46,9 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
   "new-leader-answers-unconfirmed": { system: "kv", faults: ["diverge", "transfer"] },
 };
 
+/** A search ends by its processor time, and not by the clock. */
+const DAY_MS = 86_400_000;
+
 interface Found {
   readonly seed: number;
   readonly seconds: number;
@@ -56,14 +60,10 @@ const seconds = Number(args.seconds ?? 60);
 const only = (args.only as string | undefined)?.split(",");
 
 async function search(copy: string, { system, faults }: Mistake, first: number): Promise<Found> {
-  const words = [system, String(first), String(seconds), ...faults ?? []];
-  const { stdout } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "-A", "--no-check", "tests/tools/sim/until_found.ts", ...words],
-    cwd: copy,
-    stdout: "piped",
-    stderr: "null",
-  }).output();
-  const text = new TextDecoder().decode(stdout).trim();
+  const words = [system, first, Infinity, seconds, ...faults ?? []].map(String);
+  const script = ["run", "--quiet", "-A", "--no-check", "tests/tools/sim/until_found.ts"];
+  const text = (await runDeno([...script, ...words], { cwd: copy, longestMs: DAY_MS })).stdout
+    .trim();
   // A mistake may end the simulator itself: that shows it, too.
   return text === "" ? { seed: first, seconds: 0, found: "no result" } : JSON.parse(text);
 }

@@ -3,8 +3,9 @@
 import { assert, assertEquals } from "@std/assert";
 import { FAULT_KINDS, SYSTEMS } from "../../../lib/tools/sim/options.ts";
 import { DENSE_FROM } from "../../../lib/tools/sim/seed_options.ts";
-import { type SimResult, simulate } from "../../../lib/tools/sim/simulate.ts";
+import { simulate } from "../../../lib/tools/sim/simulate.ts";
 import { cleanRuns, seedsFrom } from "./clean_run.ts";
+import { runDeno } from "../../programs.ts";
 
 const SEEDS = 200;
 
@@ -40,39 +41,15 @@ for (const [system, fault] of OTHERS) {
 /** Seeds whose runs use much of everything: many nodes, many groups, every kind of fault. */
 const TWICE = [2, 12];
 
-Deno.test("the same seed gives the same run, twice in one process", async () => {
+Deno.test("the same seed gives the same run, twice in one process and in another", async () => {
+  const main = new URL("../../../main.ts", import.meta.url).pathname;
   for (const system of SYSTEMS) {
     for (const seed of TWICE) {
       const once = await simulate(seed, { options: { system } });
       assertEquals(await simulate(seed, { options: { system } }), once);
-    }
-  }
-});
-
-Deno.test("the same seed gives the same run in another process", async () => {
-  const module = new URL("../../../lib/tools/sim/simulate.ts", import.meta.url);
-  const config = new URL("../../../deno.json", import.meta.url);
-  const script = `import { simulate } from ${JSON.stringify(module.href)};
-    for (const system of ${JSON.stringify(SYSTEMS)}) {
-      for (const seed of ${JSON.stringify(TWICE)}) {
-        console.log(JSON.stringify(await simulate(seed, { options: { system } })));
-      }
-    }`;
-  const child = new Deno.Command(Deno.execPath(), {
-    args: ["run", "-A", "--no-check", "--config", config.pathname, "-"],
-    stdin: "piped",
-    stdout: "piped",
-    stderr: "inherit",
-  }).spawn();
-  const writer = child.stdin.getWriter();
-  await writer.write(new TextEncoder().encode(script));
-  await writer.close();
-  const { stdout } = await child.output();
-  const there = new TextDecoder().decode(stdout).trim().split("\n")
-    .map((line) => JSON.parse(line) as SimResult);
-  for (const system of SYSTEMS) {
-    for (const seed of TWICE) {
-      assertEquals(there.shift(), await simulate(seed, { options: { system } }));
+      const words = ["sim", "--json", "--system", system, "--seed", `${seed}`];
+      const { stdout } = await runDeno(["run", "-A", "--no-check", main, ...words]);
+      assertEquals(JSON.parse(stdout), once);
     }
   }
 });

@@ -2,7 +2,6 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Prng } from "../../../lib/base/prng.ts";
-import type { CommandTable } from "../../../lib/tools/cli/program.ts";
 import { TlaTrace } from "../../../lib/tools/sim/tla_trace.ts";
 import { runAmong } from "../cli/fake_terminal.ts";
 import { TestCluster } from "../../consensus/multiraft/cluster.ts";
@@ -18,7 +17,7 @@ import type {
 } from "./tla/trace.ts";
 import { NotAllowed } from "./tla/world.ts";
 
-const commands: CommandTable = { sim: () => import("../../../cmd/sim.ts") };
+const commands = { sim: () => import("../../../cmd/sim.ts") };
 
 async function traceOf(...words: string[]): Promise<{ status: number; lines: string[] }> {
   const path = temporaryFile("raft.jsonl");
@@ -120,13 +119,6 @@ function starts(server: string): TraceEvent {
   return { event: "Restart", server, ...blank, base: NOTHING, log: [] };
 }
 
-const STARTED: readonly TraceEvent[] = [
-  { event: "Init", servers: ["a", "b", "c"] },
-  starts("a"),
-  starts("b"),
-  starts("c"),
-];
-
 function ticks(server: string, after: Variables): TraceEvent {
   return { event: "Step", server, input: { kind: "tick" }, ...after };
 }
@@ -139,11 +131,7 @@ function synced(server: string, sequence: number, after: Variables): TraceEvent 
   return { event: "Step", server, input: { kind: "Synced", sequence }, ...after };
 }
 
-function ready(
-  server: string,
-  sequence: number,
-  what: Partial<Pick<ReadyEvent, "stored" | "entries" | "sent">>,
-): TraceEvent {
+function ready(server: string, sequence: number, what: Partial<ReadyEvent>): TraceEvent {
   return { event: "Ready", server, sequence, mustSync: true, entries: [], sent: [], ...what };
 }
 
@@ -170,7 +158,8 @@ const leaderA = variables(1, "a", "Leader", 0, [1, 1]);
 
 /** a and b campaign in term 1; c votes for a. */
 const CAMPAIGN: readonly TraceEvent[] = [
-  ...STARTED,
+  { event: "Init", servers: ["a", "b", "c"] },
+  ...["a", "b", "c"].map(starts),
   ticks("a", candidate("a")),
   ready("a", 1, { stored: [1, "a"], sent: [asks("a", "c", 1, NOTHING)] }),
   ticks("b", candidate("b")),

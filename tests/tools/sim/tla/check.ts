@@ -16,83 +16,51 @@
  */
 
 import { SpecServer } from "./server.ts";
-import type { ReadyEvent, Restart, SpecMessage, Step, TraceEvent } from "./trace.ts";
-import { NotAllowed, World } from "./world.ts";
+import type { Init, SpecMessage, TraceEvent } from "./trace.ts";
+import { demand, NotAllowed, World } from "./world.ts";
 
 const keyOf = (message: SpecMessage) => JSON.stringify(message);
 /** Messages that are not in the published specification, or never leave a process. */
 const NOT_SENT = ["InstallSnapshot", "PreVoteRequest", "PreVoteResponse", "Other"];
 
-class Checker {
-  private world: World | null = null;
-  private readonly servers = new Map<string, SpecServer>();
-
-  take(event: TraceEvent): void {
-    if (event.event === "Init") {
-      this.world = new World(event.servers);
-      return;
-    }
-    const world = this.world;
-    if (world === null) throw new NotAllowed("the trace does not begin with Init");
-    if (!world.servers.includes(event.server)) {
-      throw new NotAllowed(`${event.server} is none of the servers: members do not change here`);
-    }
-    if (event.event === "Restart") this.restart(world, event);
-    else if (event.event === "Step") this.step(world, event);
-    else this.ready(world, event);
+function take(world: World, servers: Map<string, SpecServer>, event: Exclude<TraceEvent, Init>) {
+  const id = event.server;
+  demand(world.servers.includes(id), `${id} is none of the servers: members do not change here`);
+  if (event.event === "Restart") {
+    world.took(servers.has(id) ? "Restart" : "Init");
+    if (!servers.has(id)) servers.set(id, new SpecServer(world, id));
+    return servers.get(id)!.restart(event);
   }
-
-  get actions(): ReadonlyMap<string, number> {
-    return this.world?.actions ?? new Map();
-  }
-
-  private restart(world: World, event: Restart): void {
-    const known = this.servers.get(event.server);
-    const server = known ?? new SpecServer(world, event.server);
-    this.servers.set(event.server, server);
-    server.restart(event);
-    world.took(known === undefined ? "Init" : "Restart");
-  }
-
-  private step(world: World, event: Step): void {
-    const { input, server } = event;
-    if ("message" in input) {
-      const { message } = input;
-      const { mtype, mdest } = message;
-      if (mdest !== server) throw new NotAllowed(`a message to ${mdest} was received by ${server}`);
-      if (!NOT_SENT.includes(mtype) && !world.sent.has(keyOf(message))) {
-        throw new NotAllowed(`no server has sent ${keyOf(message)}`);
-      }
-    }
-    this.serverOf(event).step(event);
-  }
-
-  private ready(world: World, event: ReadyEvent): void {
-    this.serverOf(event).ready(event);
+  const server = servers.get(id);
+  demand(server !== undefined, `${id} has not started`);
+  if (event.event === "Ready") {
     for (const message of event.sent) world.sent.add(keyOf(message));
+    return server.ready(event);
   }
-
-  private serverOf({ server }: Step | ReadyEvent): SpecServer {
-    const found = this.servers.get(server);
-    if (found === undefined) throw new NotAllowed(`${server} has not started`);
-    return found;
+  if ("message" in event.input) {
+    const { mtype, mdest } = event.input.message;
+    const key = keyOf(event.input.message);
+    demand(mdest === id, `a message to ${mdest} was received by ${id}`);
+    demand(NOT_SENT.includes(mtype) || world.sent.has(key), `no server has sent ${key}`);
   }
+  server.step(event);
 }
 
 /** Checks every line; throws {@link NotAllowed} with the first that is no step. */
-export function checkTrace(lines: Iterable<string>): ReadonlyMap<string, number> {
-  const checker = new Checker();
-  let number = 0;
-  for (const line of lines) {
-    number += 1;
+export function checkTrace(lines: readonly string[]): ReadonlyMap<string, number> {
+  const init: TraceEvent = JSON.parse(lines[0]);
+  demand(init.event === "Init", "the trace does not begin with Init");
+  const world = new World(init.servers);
+  const servers = new Map<string, SpecServer>();
+  for (const [at, line] of lines.entries().drop(1)) {
     try {
-      checker.take(JSON.parse(line) as TraceEvent);
+      take(world, servers, JSON.parse(line));
     } catch (thrown) {
       if (!(thrown instanceof NotAllowed)) throw thrown;
-      throw new NotAllowed(`line ${number}: ${thrown.message}\n${line}`);
+      throw new NotAllowed(`line ${at + 1}: ${thrown.message}\n${line}`);
     }
   }
-  return checker.actions;
+  return world.actions;
 }
 
 if (import.meta.main) {

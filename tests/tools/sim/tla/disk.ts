@@ -57,7 +57,7 @@ function* states(
   { stored, snapshot, entries }: Write,
   committed: readonly SpecEntry[],
 ): Generator<Content> {
-  if (snapshot !== undefined) adopt(content, snapshot, committed);
+  if (snapshot !== undefined) content.log = adopted(content.log, snapshot, committed);
   if (stored !== undefined) [content.term, content.vote] = stored;
   yield content;
   for (const [index, term, value] of entries) {
@@ -68,9 +68,17 @@ function* states(
 }
 
 /** A snapshot replaces the log that it covers, and all of it where the log has another entry. */
-function adopt(content: Content, [index, term]: Position, committed: readonly SpecEntry[]): void {
-  const kept = content.log[index - 1]?.[0] === term;
-  content.log = [...committed.slice(0, index), ...(kept ? content.log.slice(index) : [])];
+export function adopted(
+  log: SpecEntry[],
+  [index, term]: Position,
+  committed: readonly SpecEntry[],
+) {
+  const kept = log[index - 1]?.[0] === term;
+  return [...committed.slice(0, index), ...(kept ? log.slice(index) : [])];
+}
+
+export function isSame(entry: SpecEntry | undefined, [term, value]: SpecEntry): boolean {
+  return entry?.[0] === term && entry[1] === value;
 }
 
 /** The whole log where the content is what the restart found. */
@@ -79,9 +87,6 @@ function logOf({ term, vote, log }: Content, found: Restart): SpecEntry[] | null
   const same = term === found.currentTerm && vote === found.votedFor &&
     log.length === baseIndex + found.log.length &&
     (baseIndex === 0 || baseTerm === null || log[baseIndex - 1][0] === baseTerm) &&
-    found.log.every(([entryTerm, value], at) => {
-      const entry = log[baseIndex + at];
-      return entry[0] === entryTerm && entry[1] === value;
-    });
+    found.log.every((entry, at) => isSame(log[baseIndex + at], entry));
   return same ? [...log] : null;
 }

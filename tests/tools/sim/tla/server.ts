@@ -1,6 +1,6 @@
 /** One server of the specification, and the actions by which its variables may change. */
 
-import { SpecDisk } from "./disk.ts";
+import { adopted, isSame, SpecDisk } from "./disk.ts";
 import type {
   ReadyEvent,
   Restart,
@@ -10,7 +10,7 @@ import type {
   Step,
   Variables,
 } from "./trace.ts";
-import { NotAllowed, type World } from "./world.ts";
+import { demand, NotAllowed, type World } from "./world.ts";
 
 /** What a server was at some moment since its last messages were collected. */
 interface Moment {
@@ -37,9 +37,7 @@ export class SpecServer {
   restart(found: Restart): void {
     const { committed } = this.world;
     const log = this.disk.recover(found, committed);
-    if (log === null) {
-      throw new NotAllowed(`Restart: the disk of ${this.id} holds another term, vote or log`);
-    }
+    demand(log !== null, `Restart: the disk of ${this.id} holds another term, vote or log`);
     this.log = log;
     this.term = found.currentTerm;
     this.vote = found.votedFor;
@@ -63,9 +61,8 @@ export class SpecServer {
     if (this.state === "Leader" && event.commitIndex > this.commit) {
       this.advanceCommitIndex(event.commitIndex);
     }
-    if (
-      this.state !== "Follower" && event.state === "Follower" && event.currentTerm === this.term
-    ) {
+    const isFollower = event.state === "Follower" && event.currentTerm === this.term;
+    if (isFollower && this.state !== "Follower") {
       this.state = "Follower";
       this.world.took("StepDown");
     }
@@ -77,15 +74,12 @@ export class SpecServer {
   /** What a server writes and sends. */
   ready(event: ReadyEvent): void {
     for (const [index, term, value] of event.entries) {
-      const entry = this.log[index - 1];
-      if (entry?.[0] === term && entry[1] === value) continue;
-      throw new NotAllowed(`${this.id} writes entry ${index} that is not in its log`);
+      const isOwn = isSame(this.log[index - 1], [term, value]);
+      demand(isOwn, `${this.id} writes entry ${index} that is not in its log`);
     }
     for (const message of event.sent) {
       const fault = this.faultOf(message);
-      if (fault !== null) {
-        throw new NotAllowed(`${this.id} may not send ${message.mtype}: ${fault}`);
-      }
+      demand(fault === null, `${this.id} may not send ${message.mtype}: ${fault}`);
     }
     if (event.mustSync) this.disk.write(event);
     this.moments = [this.moment()];
@@ -105,20 +99,18 @@ export class SpecServer {
   }
 
   private voteFor(candidate: string): void {
-    const key = `${this.id}/${this.term}`;
-    const before = this.world.votes.get(key);
-    if (before !== undefined && before !== candidate) {
-      throw new NotAllowed(`${this.id} voted for ${before} and ${candidate} in term ${this.term}`);
-    }
+    const { id, term } = this;
+    const key = `${id}/${term}`;
+    const before = this.world.votes.get(key) ?? candidate;
+    demand(before === candidate, `${id} voted for ${before} and ${candidate} in term ${term}`);
     this.world.votes.set(key, candidate);
     this.vote = candidate;
   }
 
   private becomeLeader(): void {
     const { leaders } = this.world;
-    if (!this.world.isQuorum(this.votesGranted)) {
-      throw new NotAllowed(`BecomeLeader: only ${[...this.votesGranted]} voted for ${this.id}`);
-    }
+    const voters = [...this.votesGranted];
+    demand(this.world.isQuorum(voters), `BecomeLeader: only ${voters} voted for ${this.id}`);
     const known = leaders.get(this.term) ?? this.id;
     if (known !== this.id) throw new NotAllowed(`${known} leads term ${this.term} already`);
     leaders.set(this.term, this.id);
@@ -136,21 +128,13 @@ export class SpecServer {
 
   /** Only an entry of the leader's own term is committed by counting (paper 5.4.2). */
   private advanceCommitIndex(to: number): void {
-    if (this.log[to - 1]?.[0] !== this.term) {
-      throw new NotAllowed(`AdvanceCommitIndex: entry ${to} is not of term ${this.term}`);
-    }
+    const { log, term } = this;
+    demand(log[to - 1]?.[0] === term, `AdvanceCommitIndex: entry ${to} is not of term ${term}`);
     const holders = [...this.matchIndex].filter(([, match]) => match >= to).map(([id]) => id);
     if (this.disk.durableIndex(this.log) >= to) holders.push(this.id);
-    if (!this.world.isQuorum(holders)) {
-      throw new NotAllowed(`AdvanceCommitIndex: only ${holders} hold entry ${to}`);
-    }
+    demand(this.world.isQuorum(holders), `AdvanceCommitIndex: only ${holders} hold entry ${to}`);
     this.commit = to;
-    if (to > this.world.committed.length) {
-      this.world.committed = [
-        ...this.world.committed,
-        ...this.log.slice(this.world.committed.length, to),
-      ];
-    }
+    this.world.committed.push(...log.slice(this.world.committed.length, to));
     this.world.took("AdvanceCommitIndex");
   }
 
@@ -176,7 +160,7 @@ export class SpecServer {
     const { msource, mterm, mlastLogIndex, mlastLogTerm } = message;
     const granted = mterm === this.term && after.votedFor === msource && this.vote === null;
     if (!granted) return;
-    const [, lastTerm] = this.lastOf(this.log.length);
+    const [, lastTerm] = this.lastOf();
     const logOk = mlastLogTerm! > lastTerm ||
       (mlastLogTerm === lastTerm && mlastLogIndex! >= this.log.length);
     if (!logOk) throw new NotAllowed(`a vote for ${msource}, whose log is behind ${this.id}'s`);
@@ -218,9 +202,7 @@ export class SpecServer {
   private takeEntry(index: number, entry: SpecEntry): void {
     const own = this.log[index - 1];
     if (own !== undefined && own[0] === entry[0]) return;
-    if (index <= this.commit) {
-      throw new NotAllowed(`${this.id} would truncate its log below its commit index`);
-    }
+    demand(index > this.commit, `${this.id} would truncate its log below its commit index`);
     this.log.length = index - 1;
     this.log.push(entry);
   }
@@ -236,12 +218,10 @@ export class SpecServer {
   private installSnapshot({ mlastIndex, mlastTerm }: SpecMessage): void {
     if (this.state === "Leader" || mlastIndex! <= this.commit) return;
     const { committed } = this.world;
-    if (committed[mlastIndex! - 1]?.[0] !== mlastTerm) {
-      throw new NotAllowed(`the snapshot at ${mlastIndex} is not of the committed log`);
-    }
+    const isCommitted = committed[mlastIndex! - 1]?.[0] === mlastTerm;
+    demand(isCommitted, `the snapshot at ${mlastIndex} is not of the committed log`);
     this.state = "Follower";
-    const kept = this.log[mlastIndex! - 1]?.[0] === mlastTerm;
-    this.log = [...committed.slice(0, mlastIndex), ...(kept ? this.log.slice(mlastIndex) : [])];
+    this.log = adopted(this.log, [mlastIndex!, mlastTerm!], committed);
     this.commit = mlastIndex!;
     this.world.took("InstallSnapshot");
   }
@@ -249,13 +229,7 @@ export class SpecServer {
   // What must hold.
 
   private demandEqual({ currentTerm, votedFor, state, commitIndex, last }: Variables): void {
-    const allowed = [
-      this.term,
-      this.vote,
-      this.state,
-      this.commit,
-      ...this.lastOf(this.log.length),
-    ];
+    const allowed = [this.term, this.vote, this.state, this.commit, ...this.lastOf()];
     const seen = [currentTerm, votedFor, state, commitIndex, ...last];
     const names = ["currentTerm", "votedFor", "state", "commitIndex", "Len(log)", "LastTerm(log)"];
     for (const [at, name] of names.entries()) {
@@ -266,15 +240,11 @@ export class SpecServer {
 
   /** What a server calls committed is what a leader has committed, entry by entry. */
   private checkCommitted(): void {
-    const { committed } = this.world;
-    if (this.commit > Math.min(committed.length, this.log.length)) {
-      throw new NotAllowed(`commitIndex ${this.commit} of ${this.id} is beyond what is committed`);
-    }
-    const own = this.log[this.commit - 1];
-    const other = committed[this.commit - 1];
-    if (own !== undefined && (own[0] !== other[0] || own[1] !== other[1])) {
-      throw new NotAllowed(`entry ${this.commit} of ${this.id} is committed and differs`);
-    }
+    const { id, commit, log, world: { committed } } = this;
+    const end = Math.min(committed.length, log.length);
+    demand(commit <= end, `commitIndex ${commit} of ${id} is beyond what is committed`);
+    const agrees = commit === 0 || isSame(log[commit - 1], committed[commit - 1]);
+    demand(agrees, `entry ${commit} of ${id} is committed and differs`);
   }
 
   private faultOf(message: SpecMessage): string | null {
@@ -305,20 +275,17 @@ export class SpecServer {
 
   private entriesFault({ mprevLogIndex: prev, mprevLogTerm, mentries, mcommitIndex }: SpecMessage) {
     if (this.lastOf(prev!)[1] !== mprevLogTerm) return "the entry before is another";
-    const others = mentries!.some(([term, value], at) => {
-      const own = this.log[prev! + at];
-      return own?.[0] !== term || own[1] !== value;
-    });
+    const others = mentries!.some((entry, at) => !isSame(this.log[prev! + at], entry));
     if (others) return "its log has other entries";
     return mcommitIndex! <= this.commit ? null : "its commit index is lower";
   }
 
-  private lastOf(length: number): [index: number, term: number] {
+  private lastOf(length = this.log.length): [index: number, term: number] {
     return [length, length === 0 ? 0 : this.log[length - 1][0]];
   }
 
   private moment(): Moment {
     const { term, state, commit } = this;
-    return { term, state, commit, last: this.lastOf(this.log.length).join("@") };
+    return { term, state, commit, last: this.lastOf().join("@") };
   }
 }

@@ -5,6 +5,10 @@ import type { SpecEntry } from "./trace.ts";
 /** A step that the specification does not allow. */
 export class NotAllowed extends Error {}
 
+export function demand(holds: boolean, message: string): asserts holds {
+  if (!holds) throw new NotAllowed(message);
+}
+
 /** What all servers share: messages that were sent, votes, leaders, and what is committed. */
 export class World {
   readonly sent = new Set<string>();
@@ -12,7 +16,7 @@ export class World {
   readonly votes = new Map<string, string>();
   readonly leaders = new Map<number, string>();
   /** The longest log that any leader has committed. */
-  committed: SpecEntry[] = [];
+  readonly committed: SpecEntry[] = [];
   /** How often each action was taken. */
   readonly actions = new Map<string, number>();
 

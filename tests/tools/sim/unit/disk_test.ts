@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { textOf, utf8 } from "../../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
@@ -6,6 +6,7 @@ import { SimDisk } from "../../../../lib/tools/sim/disk.ts";
 import { SimProcess } from "../../../../lib/tools/sim/process.ts";
 import { Scheduler } from "../../../../lib/tools/sim/scheduler.ts";
 import type { Disk } from "../../../../lib/consensus/storage/disk.ts";
+import { throwsWith } from "../../../refusals.ts";
 
 function machine(seed = 1) {
   const scheduler = new Scheduler();
@@ -30,8 +31,11 @@ function writeDurably(disk: Disk, path: string, text: string): void {
   disk.syncDirectory("");
 }
 
-function assertFails(code: string, run: () => unknown): void {
-  assertEquals(assertThrows(run, TrilogError).code, code);
+/** A machine with the durable file `x`, open for writing. */
+function machineWith(text: string, seed = 1) {
+  const made = machine(seed);
+  writeDurably(made.disk, "x", text);
+  return { ...made, file: made.disk.open("x", "write") };
 }
 
 Deno.test("files and directories behave as on any disk", () => {
@@ -49,10 +53,10 @@ Deno.test("files and directories behave as on any disk", () => {
   assertEquals(textAt(disk, "a/b/x"), "a");
   disk.rename("a/b/x", "a/y");
   assertEquals([disk.list("a"), disk.list("a/b"), disk.list("no")], [["b", "y"], [], []]);
-  assertFails("disk_failed", () => disk.open("a/y", "create"));
-  assertFails("disk_failed", () => disk.open("a/x", "read"));
-  assertFails("disk_failed", () => disk.open("no/x", "create"));
-  assertFails("disk_failed", () => disk.open("a/y", "read").writeAt(0, utf8("z")));
+  throwsWith("disk_failed", () => disk.open("a/y", "create"));
+  throwsWith("disk_failed", () => disk.open("a/x", "read"));
+  throwsWith("disk_failed", () => disk.open("no/x", "create"));
+  throwsWith("disk_failed", () => disk.open("a/y", "read").writeAt(0, utf8("z")));
   disk.remove("a");
   disk.remove("a");
   assertEquals([disk.exists("a"), disk.exists("a/y")], [false, false]);
@@ -76,9 +80,7 @@ Deno.test("synced bytes in synced directories survive every power loss", () => {
 Deno.test("what was not synced is kept, lost, cut short or replaced by zeros, page by page", () => {
   const outcomes = new Set<string>();
   for (let seed = 1; seed <= 300; seed += 1) {
-    const { disk } = machine(seed);
-    writeDurably(disk, "x", "0");
-    const file = disk.open("x", "write");
+    const { disk, file } = machineWith("0", seed);
     const block = new Uint8Array(4096).fill(65);
     file.writeAt(0, block);
     file.writeAt(4096, block);
@@ -100,9 +102,7 @@ Deno.test("what was not synced is kept, lost, cut short or replaced by zeros, pa
 
 Deno.test("a write lost in a page never takes an older durable write of that page with it", () => {
   for (let seed = 1; seed <= 100; seed += 1) {
-    const { disk } = machine(seed);
-    writeDurably(disk, "x", "a".repeat(700));
-    const file = disk.open("x", "write");
+    const { disk, file } = machineWith("a".repeat(700), seed);
     for (let count = 0; count < 5; count += 1) {
       file.writeAt(700 + count * 100, utf8("b".repeat(100)));
     }
@@ -116,9 +116,8 @@ Deno.test("a write lost in a page never takes an older durable write of that pag
 Deno.test("a kill loses nothing that was written, the power afterwards may", () => {
   const lengths = new Set<number>();
   for (let seed = 1; seed <= 40; seed += 1) {
-    const { disk } = machine(seed);
-    writeDurably(disk, "x", "");
-    disk.open("x", "write").writeAt(0, utf8("text"));
+    const { disk, file } = machineWith("", seed);
+    file.writeAt(0, utf8("text"));
     disk.crash("kill");
     assertEquals(textAt(disk, "x"), "text");
     disk.crash("power");
@@ -149,8 +148,7 @@ Deno.test("names not synced are kept or lost, and a rename never half", () => {
 Deno.test("a removal that was not synced may return, a synced one stays", () => {
   const back = new Set<boolean>();
   for (let seed = 1; seed <= 40; seed += 1) {
-    const { disk } = machine(seed);
-    writeDurably(disk, "x", "1");
+    const { disk } = machineWith("1", seed);
     writeDurably(disk, "y", "1");
     disk.remove("x");
     disk.syncDirectory("");
@@ -163,9 +161,7 @@ Deno.test("a removal that was not synced may return, a synced one stays", () => 
 });
 
 Deno.test("a sync takes time and covers what was written before it, not what came after", async () => {
-  const { scheduler, disk } = machine(3);
-  writeDurably(disk, "x", "");
-  const file = disk.open("x", "write");
+  const { scheduler, disk, file } = machineWith("", 3);
   file.writeAt(0, utf8("before"));
   let synced = false;
   file.sync().then(() => synced = true);
@@ -178,9 +174,7 @@ Deno.test("a sync takes time and covers what was written before it, not what cam
 });
 
 Deno.test("a sync under way when the power goes never answers", async () => {
-  const { scheduler, process, disk } = machine();
-  writeDurably(disk, "x", "");
-  const file = disk.open("x", "write");
+  const { scheduler, process, disk, file } = machineWith("");
   file.writeAt(0, utf8("text"));
   let answered = false;
   file.sync().finally(() => answered = true);
@@ -197,7 +191,7 @@ Deno.test("a full disk refuses a write as a whole and goes on when there is room
   file.writeAt(0, utf8("12345678"));
   disk.fill(3);
   assertEquals(disk.freeBytes(), 3);
-  assertFails("disk_full", () => file.writeAt(8, utf8("1234")));
+  throwsWith("disk_full", () => file.writeAt(8, utf8("1234")));
   assertEquals(file.size(), 8);
   file.writeAt(0, utf8("overwritten")); // 3 more bytes, no others: they fit
   disk.open("y", "create");
@@ -208,9 +202,7 @@ Deno.test("a full disk refuses a write as a whole and goes on when there is room
 });
 
 Deno.test("a failed sync loses its writes although later syncs succeed", async () => {
-  const { scheduler, disk } = machine();
-  writeDurably(disk, "x", "");
-  const file = disk.open("x", "write");
+  const { scheduler, disk, file } = machineWith("");
   disk.failSyncs(1);
   file.writeAt(0, utf8("lost"));
   const failure = assertRejects(() => file.sync(), TrilogError, "input/output error");
@@ -224,20 +216,17 @@ Deno.test("a failed sync loses its writes although later syncs succeed", async (
 });
 
 Deno.test("a failing read and a failing synchronous sync throw", () => {
-  const { disk } = machine();
-  writeDurably(disk, "x", "text");
-  const file = disk.open("x", "write");
+  const { disk, file } = machineWith("text");
   disk.failReads(1);
-  assertFails("disk_failed", () => file.readAt(0, new Uint8Array(4)));
+  throwsWith("disk_failed", () => file.readAt(0, new Uint8Array(4)));
   assertEquals(file.readAt(0, new Uint8Array(4)), 4);
   disk.failSyncs(2);
-  assertFails("disk_failed", () => file.syncNow());
-  assertFails("disk_failed", () => disk.syncDirectory(""));
+  throwsWith("disk_failed", () => file.syncNow());
+  throwsWith("disk_failed", () => disk.syncDirectory(""));
 });
 
 Deno.test("rot changes one durable byte", () => {
-  const { disk } = machine();
-  writeDurably(disk, "x", "aaaa");
+  const { disk } = machineWith("aaaa");
   disk.rot("x", 2, 0x01);
   disk.rot("x", 99, 0x01);
   assertEquals([textAt(disk, "x"), disk.faultsFired.get("rot")], ["aa`a", 1]);
@@ -246,9 +235,7 @@ Deno.test("rot changes one durable byte", () => {
 });
 
 Deno.test("a misdirected write is seen in its place until the restart and lies elsewhere", () => {
-  const { disk } = machine();
-  writeDurably(disk, "x", "aaaaaaaa");
-  const file = disk.open("x", "write");
+  const { disk, file } = machineWith("aaaaaaaa");
   disk.misdirectWrite("elsewhere");
   file.writeAt(8, utf8("b"));
   file.syncNow();
@@ -277,9 +264,8 @@ Deno.test("a slow disk answers late", async () => {
 });
 
 Deno.test("a rolled-back disk holds what was durable at the copy, a wiped one nothing", () => {
-  const { disk } = machine();
-  writeDurably(disk, "x", "old");
-  disk.open("x", "write").writeAt(0, utf8("never synced"));
+  const { disk, file } = machineWith("old");
+  file.writeAt(0, utf8("never synced"));
   const state = disk.snapshotState();
   disk.open("x", "write").syncNow();
   writeDurably(disk, "y", "new");
@@ -296,12 +282,12 @@ Deno.test("a rolled-back disk holds what was durable at the copy, a wiped one no
 Deno.test("a lock is exclusive, ends with release or crash, and handles of the dead fail", () => {
   const { disk } = machine();
   const lock = disk.lock("lock");
-  assertFails("data_directory_locked", () => disk.lock("lock"));
+  throwsWith("data_directory_locked", () => disk.lock("lock"));
   lock.release();
   disk.lock("lock");
   const file = disk.open("x", "create");
   disk.crash("kill");
   disk.lock("lock");
-  assertFails("disk_failed", () => file.writeAt(0, utf8("late")));
+  throwsWith("disk_failed", () => file.writeAt(0, utf8("late")));
   assertEquals(disk.open("x", "read").size(), 0);
 });

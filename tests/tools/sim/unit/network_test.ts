@@ -1,26 +1,16 @@
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import type { Packable } from "../../../../lib/base/msgpack.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
-import {
-  type LinkOptions,
-  perfectLink,
-  type SimEndpoint,
-  SimNetwork,
-} from "../../../../lib/tools/sim/network.ts";
+import { type LinkOptions, perfectLink, SimNetwork } from "../../../../lib/tools/sim/network.ts";
 import { SimProcess } from "../../../../lib/tools/sim/process.ts";
 import { Scheduler } from "../../../../lib/tools/sim/scheduler.ts";
-
-interface Node {
-  process: SimProcess;
-  endpoint: SimEndpoint;
-  seen: Packable[];
-}
+import { rejectsWith } from "../../../refusals.ts";
 
 function world(options: Partial<LinkOptions> = {}) {
   const scheduler = new Scheduler();
   const network = new SimNetwork(scheduler, new Prng(1), { ...perfectLink, ...options });
-  const start = (name: string, id = name): Node => {
+  const start = (name: string, id = name) => {
     const process = new SimProcess(scheduler, name);
     const endpoint = network.listen(process, id, `${name}:1`);
     const seen: Packable[] = [];
@@ -64,13 +54,8 @@ Deno.test("without reordering frames arrive in the order of sending", async () =
 });
 
 Deno.test("a bad network loses, repeats and reorders", async () => {
-  const { scheduler, network, a, b } = await pair({
-    loss: 0.3,
-    replay: 0.5,
-    replayDelayMs: 100,
-    delayMs: [1, 50],
-    reorder: true,
-  });
+  const faults = { loss: 0.3, replay: 0.5, replayDelayMs: 100, reorder: true };
+  const { scheduler, network, a, b } = await pair({ ...faults, delayMs: [1, 50] });
   for (let number = 0; number < 200; number += 1) a.endpoint.send("b", "g", number);
   await scheduler.runUntil(3000);
   const numbers = b.seen.map((frame) => (frame as Packable[])[2] as number);
@@ -167,28 +152,17 @@ Deno.test("calls are answered, refused, or run into their deadline", async () =>
   };
   const call = (address: string, method: string) =>
     network.call(client, address, method, [1, "two"], 100);
-  const outcomes: Promise<unknown>[] = [
-    call("s:1", "echo"),
-    assertRejects(() => call("s:1", "fail"), TrilogError, "Cannot echo").then((error) => [
-      error.code,
-      error.leader,
-      error.retryable,
-    ]),
-    assertRejects(() => call("nobody:1", "echo"), TrilogError).then((error) => error.code),
-  ];
+  const answered = call("s:1", "echo");
+  const refused = rejectsWith("not_leader", () => call("s:1", "fail"), "Cannot echo");
+  const failed = [rejectsWith("unavailable", () => call("nobody:1", "echo"))];
   await scheduler.runUntil(50);
   network.cut("s", "client");
-  outcomes.push(assertRejects(() => call("s:1", "echo"), TrilogError).then((error) => error.code));
+  failed.push(rejectsWith("deadline_exceeded", () => call("s:1", "echo")));
   await scheduler.runUntil(151);
   network.heal();
-  outcomes.push(assertRejects(() => call("s:1", "echo"), TrilogError).then((error) => error.code));
+  failed.push(rejectsWith("connection_closed", () => call("s:1", "echo")));
   server.process.kill();
   await scheduler.runUntil(1000);
-  assertEquals(await Promise.all(outcomes), [
-    [1, "two"],
-    ["not_leader", "x:1", true],
-    "unavailable",
-    "deadline_exceeded",
-    "connection_closed",
-  ]);
+  const [answer, { leader, retryable }] = await Promise.all([answered, refused, ...failed]);
+  assertEquals([answer, leader, retryable], [[1, "two"], "x:1", true]);
 });

@@ -2,27 +2,26 @@ import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { Prng } from "../../../../lib/base/prng.ts";
 import { SimDisk } from "../../../../lib/tools/sim/disk.ts";
 import {
+  type AttemptHook,
   DeadProcess,
   type DiskOperation,
+  type OperationHook,
   processDisk,
 } from "../../../../lib/tools/sim/process_disk.ts";
 import { SimProcess } from "../../../../lib/tools/sim/process.ts";
 import { Scheduler } from "../../../../lib/tools/sim/scheduler.ts";
 import { replaceFile } from "../../../../lib/consensus/storage/file_format.ts";
 
-function world() {
+/** The process ends after the operation `strike`. */
+function world(strike?: DiskOperation, begins?: AttemptHook) {
   const process = new SimProcess(new Scheduler(), "a");
   const disk = new SimDisk(process, new Prng(1));
   const seen: string[] = [];
-  let strike: DiskOperation | null = null;
-  const own = processDisk(disk, process, (operation, path) => {
+  const done: OperationHook = (operation, path) => {
     seen.push(`${operation} ${path}`);
     if (operation === strike) process.kill();
-  });
-  const strikeAfter = (operation: DiskOperation) => {
-    strike = operation;
   };
-  return { process, disk, own, seen, strikeAfter };
+  return { process, disk, own: processDisk(disk, process, done, begins), seen };
 }
 
 const BYTES = new Uint8Array([1, 2, 3]);
@@ -30,20 +29,13 @@ const BYTES = new Uint8Array([1, 2, 3]);
 Deno.test("a process's disk shows each operation after it was carried out", () => {
   const { own, seen } = world();
   replaceFile(own, "", "x", BYTES);
-  assertEquals(seen, [
-    "remove x.tmp",
-    "create x.tmp",
-    "write x.tmp",
-    "sync x.tmp",
-    "rename x",
-    "sync_directory ",
-  ]);
+  const temporary = ["remove", "create", "write", "sync"].map((operation) => `${operation} x.tmp`);
+  assertEquals(seen, [...temporary, "rename x", "sync_directory "]);
 });
 
 Deno.test("a process that ends at an operation has carried it out, and does nothing more", () => {
   for (const operation of ["create", "write", "sync", "rename"] as const) {
-    const { disk, own, seen, strikeAfter } = world();
-    strikeAfter(operation);
+    const { disk, own, seen } = world(operation);
     assertThrows(() => replaceFile(own, "", "x", BYTES), DeadProcess);
     assertEquals(seen.at(-1)?.split(" ")[0], operation);
     assertEquals(disk.list(""), operation === "rename" ? ["x"] : ["x.tmp"]);
@@ -51,10 +43,8 @@ Deno.test("a process that ends at an operation has carried it out, and does noth
 });
 
 Deno.test("an operation fails with what the hook before it throws, and is not carried out", async () => {
-  const process = new SimProcess(new Scheduler(), "a");
-  const disk = new SimDisk(process, new Prng(1));
   const attempts: string[] = [];
-  const own = processDisk(disk, process, () => {}, (attempt, path) => {
+  const { disk, own } = world(undefined, (attempt, path) => {
     attempts.push(`${attempt} ${path}`);
     if (attempt === "rename" || attempt === "sync_later") throw new Error("on purpose");
   });

@@ -3,16 +3,9 @@ import { Reference, type SentMessage } from "../../../../lib/tools/sim/deploymen
 import { BrokenInvariant } from "../../../../lib/tools/sim/oracle.ts";
 
 function sent(number: number, more: Partial<SentMessage> = {}): SentMessage {
-  return {
-    producer: "p1",
-    topic: "t",
-    value: `p1-${number}`,
-    outcome: "acknowledged",
-    partition: 0,
-    offset: number - 1,
-    sentMs: number,
-    ...more,
-  };
+  const place = { topic: "t", partition: 0, offset: number - 1 };
+  const message = { producer: "p1", value: `p1-${number}`, sentMs: number };
+  return { ...message, ...place, outcome: "acknowledged", ...more };
 }
 
 /** Reference of three acknowledged messages at offsets 0 to 2. */
@@ -23,22 +16,19 @@ function reference(...more: SentMessage[]): Reference {
 }
 
 function content(values: readonly string[], startOffset = 0) {
-  return {
-    startOffset,
-    values: new Map(values.map((value, at) => [startOffset + at, value])),
-  };
+  return { startOffset, values: new Map(values.map((value, at) => [startOffset + at, value])) };
 }
 
 const ALL = ["p1-1", "p1-2", "p1-3"];
 
-Deno.test("reference agree with a partition that holds what was acknowledged", () => {
+Deno.test("the reference model agrees with a partition that holds what was acknowledged", () => {
   reference().audit("t", 0, content(ALL));
   reference(sent(4, { outcome: "unknown" })).audit("t", 0, content([...ALL, "p1-4"]));
   reference(sent(4, { outcome: "unknown" })).audit("t", 0, content(ALL));
   reference().audit("t", 0, content(ALL.slice(1), 1));
 });
 
-Deno.test("reference find messages that are lost, doubled, moved, out of order or from nowhere", () => {
+Deno.test("the reference model finds messages that are lost, doubled, moved, out of order or from nowhere", () => {
   const wrong: Record<string, readonly string[]> = {
     lost: ["p1-1", "p1-2"],
     doubled: [...ALL, "p1-2"],
@@ -46,19 +36,14 @@ Deno.test("reference find messages that are lost, doubled, moved, out of order o
     unsent: [...ALL, "p9-1"],
   };
   for (const [what, values] of Object.entries(wrong)) {
-    assertThrows(
-      () => reference().audit("t", 0, content(values)),
-      BrokenInvariant,
-      undefined,
-      what,
-    );
+    assertThrows(() => reference().audit("t", 0, content(values)), BrokenInvariant, "", what);
   }
   const refused = sent(4, { outcome: "refused" });
   assertThrows(() => reference(refused).audit("t", 0, content([...ALL, "p1-4"])), BrokenInvariant);
   assertThrows(() => reference().audit("t", 1, content(ALL)), BrokenInvariant);
 });
 
-Deno.test("reference find messages that were handed out and are not there", () => {
+Deno.test("the reference model finds messages that were handed out and are not there", () => {
   const kept = reference();
   kept.noteDelivery("g", "t", 0, 0, "p1-1");
   kept.audit("t", 0, content(ALL));

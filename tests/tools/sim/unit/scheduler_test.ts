@@ -102,10 +102,8 @@ Deno.test("a fast clock fires its timers early in true time, never before its ow
 });
 
 Deno.test("a wall clock jumps and the monotonic clock does not notice", () => {
-  const clock = new SimClock(new SimProcess(new Scheduler(), "n1"), {
-    ...exactClock,
-    wallOffsetMs: 500,
-  });
+  const process = new SimProcess(new Scheduler(), "n1");
+  const clock = new SimClock(process, { ...exactClock, wallOffsetMs: 500 });
   const before = clock.wallMs();
   clock.jumpWall(-60_000);
   assertEquals([clock.wallMs() - before, clock.monotonicMs()], [-60_000, 0]);

@@ -94,9 +94,7 @@ Deno.test("a machine without power says nothing, and resets the stream when it i
   pair.b.kill();
   await here.write(DATA);
   let refusal: unknown = null;
-  here.read(new Uint8Array(1)).catch((thrown) => {
-    refusal = thrown;
-  });
+  here.read(new Uint8Array(1)).catch((thrown) => refusal = thrown);
   await pair.scheduler.runUntil(5_000);
   assertEquals(refusal, null);
   pair.links.setUp("b", true);

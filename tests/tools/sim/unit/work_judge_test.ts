@@ -1,7 +1,11 @@
 /** What the judge of work groups calls a broken promise. */
 
 import { assertThrows } from "@std/assert";
-import { type DeadLetter, WorkJudge } from "../../../../lib/tools/sim/deployment/work_judge.ts";
+import {
+  type Call,
+  type DeadLetter,
+  WorkJudge,
+} from "../../../../lib/tools/sim/deployment/work_judge.ts";
 import { BrokenInvariant } from "../../../../lib/tools/sim/oracle.ts";
 import type { Outcome, WorkJob } from "../../../../lib/queue/protocol/work.ts";
 
@@ -21,24 +25,18 @@ class Story {
   }
 
   takes(worker: string, atMs: number, ...jobs: WorkJob[]): void {
-    const call = {
-      request: { worker, results: [], room: 9, held: null },
-      sentMs: atMs - 1,
-      term: this.term,
-    };
-    this.judge.sent(call);
-    this.judge.answered(call, { jobs, leaseMs: LEASE_MS, lost: [] }, atMs);
+    this.call({ worker, results: [], room: 9, held: null }, atMs, jobs);
   }
 
   says(worker: string, atMs: number, job: WorkJob, outcome: Outcome): void {
     const results = [{ ...job, outcome, pauseMs: null }];
-    const call = {
-      request: { worker, results, room: 0, held: null },
-      sentMs: atMs - 1,
-      term: this.term,
-    };
+    this.call({ worker, results, room: 0, held: null }, atMs, []);
+  }
+
+  private call(request: Call["request"], atMs: number, jobs: WorkJob[]): void {
+    const call = { request, sentMs: atMs - 1, term: this.term };
     this.judge.sent(call);
-    this.judge.answered(call, { jobs: [], leaseMs: LEASE_MS, lost: [] }, atMs);
+    this.judge.answered(call, { jobs, leaseMs: LEASE_MS, lost: [] }, atMs);
   }
 
   audit(state: "finished" | "dead", ordered = false, offsets = [0, 1]): void {
