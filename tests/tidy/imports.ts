@@ -207,7 +207,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "tools/check/log_audit.ts",
     "tools/explain/stuck.ts",
   ],
-  "tools/failure": [],
+  "tools/failure": ["base"],
   "tools/lab": [
     "base",
     "consensus",

@@ -33,9 +33,9 @@ function draw(random: Prng, requestId: string, op: Command["op"]): Command {
 }
 
 class BankReference implements Reference<Command, Read, Answer> {
-  readonly pages: Index[] = [0];
+  readonly versions: Index[] = [0];
   private readonly balances = new Map<string, number>();
-  /** Balances of all accounts on each page. */
+  /** Balances of all accounts in each version. */
   private readonly states: ReadonlyMap<string, number>[] = [new Map()];
 
   /** Carries out a command, or not. */
@@ -50,14 +50,14 @@ class BankReference implements Reference<Command, Read, Answer> {
       }
     } else if (command.op === "deposit") this.add(command.account, command.cents);
     else if (holds(command.account)) this.add(command.account, -command.cents);
-    this.pages.push(index);
+    this.versions.push(index);
     this.states.push(new Map(balances));
   }
 
   wrongAnswer(index: Index, command: Command, answer: Answer): string | null {
-    const page = this.pages.indexOf(index);
+    const version = this.versions.indexOf(index);
     const expect = (account: string, cents: number) => {
-      const balance = this.balanceOn(page, account);
+      const balance = this.balanceIn(version, account);
       return balance === cents ? null : `${account} was said to hold ${cents}, not ${balance}`;
     };
     if (answer.kind === "balance") return expect(answer.account, answer.balanceCents);
@@ -66,25 +66,25 @@ class BankReference implements Reference<Command, Read, Answer> {
     }
     if (answer.kind !== "refused") return `answered by ${answer.kind}`;
     const account = command.op === "transfer" ? command.from : command.account;
-    const held = this.balanceOn(page, account);
+    const held = this.balanceIn(version, account);
     switch (answer.code) {
       case "insufficient_funds":
         return held !== null && held < command.cents ? null : `refused although it holds ${held}`;
       case "no_such_account":
-        return this.balanceOn(page, answer.account ?? "") === null ? null : "the account exists";
+        return this.balanceIn(version, answer.account ?? "") === null ? null : "the account exists";
       default:
         return `refused by ${answer.code}`;
     }
   }
 
-  isTrue(page: number, { account }: Read, answer: Answer): boolean {
-    return this.balanceOn(page, account) ===
+  isTrue(version: number, { account }: Read, answer: Answer): boolean {
+    return this.balanceIn(version, account) ===
       (answer.kind === "balance" ? answer.balanceCents : null);
   }
 
-  /** What an account holds on a page; null: it does not exist. */
-  private balanceOn(page: number, account: string): number | null {
-    return this.states[page].get(account) ?? null;
+  /** What an account holds in a version; null: it does not exist. */
+  private balanceIn(version: number, account: string): number | null {
+    return this.states[version].get(account) ?? null;
   }
 
   private add(account: string, cents: number): void {

@@ -37,7 +37,7 @@ export const kvWorkload: WorkloadSpec<Command, Read, Answer, KvMachine> = {
   app: kvApp,
   requestIdOf: (command) => command.op === "expire" ? null : command.requestId,
   drawCommand: draw,
-  drawQuestion: drawLook,
+  drawQuestion: drawRead,
   proofCommand: (random, requestId) => ({ ...drawSet(random, requestId), key: KEYS[0] }),
   proofQuestion: { op: "get", key: KEYS[0] },
 };
@@ -55,14 +55,14 @@ function drawSet(random: Prng, requestId: string): Extract<Command, { op: "set" 
   return { op: "set", requestId, key, value, ttlMs: random.pick(TIMES_TO_LIVE_MS) };
 }
 
-function drawLook(random: Prng): Read {
+function drawRead(random: Prng): Read {
   const op = random.pick(["get", "get", "list", "revision"] as const);
   const key = random.pick(KEYS);
   if (op === "get") return { op, key };
   return op === "list" ? { op, prefix: key, after: utf8("") } : { op };
 }
 
-/** The whole store on one page. */
+/** The whole store in one version. */
 interface State {
   /** By the key's text, sorted by it. */
   readonly entries: ReadonlyMap<string, KeyValue>;
@@ -70,7 +70,7 @@ interface State {
 }
 
 class KvReference implements Reference<Command, Read, Answer> {
-  readonly pages: Index[] = [0];
+  readonly versions: Index[] = [0];
   private readonly states: State[] = [{ entries: new Map(), revision: 0 }];
   /** Right answers to requests, by the index of their first command. */
   private readonly answers = new Map<Index, Answer>();
@@ -82,7 +82,7 @@ class KvReference implements Reference<Command, Read, Answer> {
       if (expiresAtMs !== null && expiresAtMs <= timeMs) this.drop(name);
     }
     if (first && command.op !== "expire") this.answers.set(index, this.run(command, timeMs));
-    this.pages.push(index);
+    this.versions.push(index);
     const sorted = [...this.entries].sort(([left], [right]) => left < right ? -1 : 1);
     this.states.push({ entries: new Map(sorted), revision: this.revision });
   }
@@ -92,8 +92,8 @@ class KvReference implements Reference<Command, Read, Answer> {
     return right === visible(answer) ? null : `the answer was ${visible(answer)}, not ${right}`;
   }
 
-  isTrue(page: number, question: Read, answer: Answer): boolean {
-    return visible(answer) === visible(this.answer(this.states[page], question));
+  isTrue(version: number, question: Read, answer: Answer): boolean {
+    return visible(answer) === visible(this.answer(this.states[version], question));
   }
 
   private run(command: Exclude<Command, { op: "expire" }>, timeMs: number): Answer {

@@ -32,7 +32,7 @@ interface Fetch {
 }
 
 /** A claim or a commit of a consumer group that was answered. */
-interface Position {
+export interface Position {
   readonly command: CommandOf<"claim"> | CommandOf<"commit">;
   /** The answer: the group's offset. */
   readonly offset: number | null;
@@ -55,19 +55,17 @@ export class PartitionObservations {
 }
 
 /** Checks what was observed of a partition; throws `BrokenInvariant`. */
-export function auditObservations(
-  reference: QueueReference,
-  observed: PartitionObservations,
-): void {
+export function auditObservations(reference: QueueReference, observed: PartitionObservations) {
+  const { demand } = reference;
   const [problem] = auditLog(new Map(reference.values.entries()), observed.sent);
-  reference.demand(problem === undefined, problem);
+  demand(problem === undefined, problem);
   for (const { value, outcome, offset, knownBefore } of observed.sent) {
     const isEarly = outcome === "acknowledged" && offset < knownBefore;
-    reference.demand(!isEarly, `${value} at ${offset} was sent after ${knownBefore}`);
+    demand(!isEarly, `${value} at ${offset} was sent after ${knownBefore}`);
   }
   for (const { header, answer } of observed.answers) {
     const batch = reference.batchOf(header);
-    reference.demand(
+    demand(
       batch?.baseOffset === answer.baseOffset && batch.timeMs === answer.timeMs,
       `a producer was answered ${answer.baseOffset} for what is at ${batch?.baseOffset}`,
     );
@@ -75,28 +73,24 @@ export function auditObservations(
   for (const fetch of observed.fetches) auditFetch(reference, fetch, observed.droppedTo);
   for (const { command, offset } of observed.positions) {
     const right = reference.positionAfter(command);
-    reference.demand(
-      right === offset,
-      `${JSON.stringify(command)} got ${offset} instead of ${right}`,
-    );
+    demand(right === offset, `${JSON.stringify(command)} got ${offset} instead of ${right}`);
   }
 }
 
 function auditFetch(reference: QueueReference, fetch: Fetch, droppedTo: number): void {
   const { offset, isolation, knownBefore, highestAfter, answer } = fetch;
+  const { demand } = reference;
   const { batches, startOffset, endOffset } = answer;
   const most = reference.endAfter(highestAfter);
   const least = isolation === "linearizable" ? knownBefore : 0;
-  reference.demand(
+  demand(
     endOffset >= least && endOffset <= most,
     `a read is stale: the end was said to be ${endOffset}, between ${least} and ${most}`,
   );
-  reference.demand(
+  demand(
     startOffset <= Math.max(reference.startAfter(highestAfter), droppedTo),
     `a consumer was answered that the partition begins at ${startOffset}`,
   );
-  reference.demand(
-    reference.checkBatches(offset, batches) <= most,
-    `a consumer got what was not committed yet, from ${offset} on`,
-  );
+  const next = reference.checkBatches(offset, batches);
+  demand(next <= most, `a consumer got what was not committed yet, from ${offset} on`);
 }

@@ -25,7 +25,7 @@ import { type Route, Routing } from "../../queue/client/routing.ts";
 import { SimClock } from "./clock.ts";
 import { type ClientHabits, PATIENT } from "./options.ts";
 import type { SimProcess } from "./process.ts";
-import type { PartitionObservations, SentAfter } from "./queue_audit.ts";
+import type { PartitionObservations, Position, SentAfter } from "./queue_audit.ts";
 import { keyedMessage } from "./queue_compaction.ts";
 import type { Reach, SimClient } from "./system.ts";
 import { drawGroup, happens } from "./workload.ts";
@@ -264,10 +264,7 @@ export class QueueClient implements SimClient {
     }
   }
 
-  private async keep(
-    group: number,
-    command: CommandOf<"claim"> | CommandOf<"commit">,
-  ): Promise<boolean> {
+  private async keep(group: number, command: Position["command"]): Promise<boolean> {
     const { kind, ...request } = command;
     const answer = kind === "claim"
       ? await this.attempt(group, claimMethod, request as CommandOf<"claim">)

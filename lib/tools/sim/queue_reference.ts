@@ -49,7 +49,7 @@ function batchName({ producerId, baseSequence }: BatchHeader): string {
 }
 
 /** A batch that took offsets. */
-export interface BookedBatch {
+export interface StoredBatch {
   readonly index: Index;
   readonly baseOffset: number;
   readonly count: number;
@@ -69,20 +69,23 @@ function isRefused(answer: Packable): boolean {
 }
 
 export class QueueReference {
+  readonly demand = (holds: boolean, message: string): void => {
+    if (!holds) throw new BrokenInvariant(`group ${this.group}: ${message}`);
+  };
   /** In the order of their offsets. */
-  private readonly batches: BookedBatch[] = [];
+  private readonly batches: StoredBatch[] = [];
   /** By first offset: the batch there, and those that a compaction has put there. */
   private readonly places = new Map<number, Uint8Array[]>();
-  private readonly messages = new CompactedMessages((...given) => this.demand(...given));
+  private readonly messages = new CompactedMessages(this.demand);
   /** The value at each offset. */
   readonly values: string[] = [];
   /** Entry that the log begins at by each trim so far. */
   private readonly trims: { readonly index: Index; readonly to: Index }[] = [];
   /** Offset that the partition begins at by each deletion so far. */
   private readonly deletions: { readonly index: Index; readonly offset: number }[] = [];
-  private readonly byName = new Map<string, BookedBatch>();
+  private readonly byName = new Map<string, StoredBatch>();
   private readonly nextSequences = new Map<number, number>();
-  private readonly recent = new Map<number, BookedBatch[]>();
+  private readonly recent = new Map<number, StoredBatch[]>();
   private readonly fences = new Map<string, Fence>();
   /** Right answers to claims and commits. */
   private readonly positions = new Map<string, number | string | null>();
@@ -94,10 +97,11 @@ export class QueueReference {
   }
 
   /** Takes the next entry of the log and compares what the machine answered. */
-  enter({ index, term, timeMs, level = FIRST_LEVEL, command, answer }: Noted<QueueCommand>): void {
+  enter(noted: Noted<QueueCommand>): void {
+    const { index, level = FIRST_LEVEL, command, answer } = noted;
     switch (command.kind) {
       case "batch":
-        return this.enterBatch({ index, timeMs, term }, command, answer);
+        return this.enterBatch(noted, command);
       case "trim":
       case "stamp":
         if (isRefused(answer)) return;
@@ -112,7 +116,7 @@ export class QueueReference {
         // It may meet a deletion; then it changes nothing.
         if (isRefused(answer)) return;
         this.expect(index, () => boundsAnswer.decode(answer).endOffset, this.endOffset);
-        this.book(this.messages.place(command, { term, timeMs }, this.startAfter(index)));
+        this.notePlace(this.messages.place(command, noted, this.startAfter(index)));
         return;
       case "claim":
       case "commit": {
@@ -131,7 +135,7 @@ export class QueueReference {
   }
 
   /** The batch that a producer sent under a sequence, where it took offsets. */
-  batchOf(header: BatchHeader): BookedBatch | undefined {
+  batchOf(header: BatchHeader): StoredBatch | undefined {
     return this.byName.get(batchName(header));
   }
 
@@ -162,27 +166,22 @@ export class QueueReference {
       const follows = at === 0
         ? baseOffset <= next && next < baseOffset + offsets
         : baseOffset === next;
-      const isBooked = this.places.get(baseOffset)?.some((booked) => equalBytes(booked, bytes));
-      this.demand(follows && isBooked === true, `a consumer got something else at offset ${next}`);
+      const isKnown = this.places.get(baseOffset)?.some((known) => equalBytes(known, bytes));
+      this.demand(follows && isKnown === true, `a consumer got something else at offset ${next}`);
       next = baseOffset + offsets;
     }
     return next;
   }
 
-  demand(holds: boolean, message: string): void {
-    if (!holds) throw new BrokenInvariant(`group ${this.group}: ${message}`);
-  }
-
   /** Notes a batch as consumers see it. */
-  private book(bytes: Uint8Array): void {
+  private notePlace(bytes: Uint8Array): void {
     const { baseOffset } = readBatchHeader(bytes);
     this.places.set(baseOffset, [...this.places.get(baseOffset) ?? [], bytes]);
   }
 
   private enterBatch(
-    { index, timeMs, term }: { index: Index; timeMs: number; term: number },
+    { index, timeMs, term, answer }: Noted<QueueCommand>,
     { bytes, header }: Extract<QueueCommand, { kind: "batch" }>,
-    answer: Packable,
   ): void {
     const { producerId, baseSequence, count } = header;
     const answered = () => {
@@ -199,7 +198,7 @@ export class QueueReference {
         this.messages.append(record);
       }
       this.batches.push(batch);
-      this.book(own);
+      this.notePlace(own);
       this.byName.set(batchName(header), batch);
       this.nextSequences.set(producerId, baseSequence + count);
       const recent = [...this.recent.get(producerId) ?? [], batch];

@@ -147,21 +147,20 @@ export class QueueSystem implements system.System {
   private auditRetained(group: number, partition: ServedPartition): void {
     const reference = this.referenceOf(group);
     const { machine, replica } = partition;
+    const { watch, observed } = this.partitions[group];
     const { startOffset, endOffset } = machine;
     this.noteDropped(group, partition);
     // One that still catches up may not have come to the trim after which its snapshot was sent,
     // and one whose disk was full may have dropped what the group has not let go yet.
-    const dropped = Math.min(partition.startOffset, this.partitions[group].observed.droppedTo);
+    const dropped = Math.min(partition.startOffset, observed.droppedTo);
     const from = Math.max(startOffset, dropped, reference.startAfter(Infinity));
     // It still catches up, and has not come to the batches that a compaction has appended again.
-    const highest = this.partitions[group].watch.inOrder().at(-1)?.index ?? 0;
+    const highest = watch.inOrder().at(-1)?.index ?? 0;
     const isLate = this.options.isCompacted === true && replica.appliedIndex < highest;
     if (isLate && machine.lowestIndex < replica.store.firstIndex()) return;
     const kept = allBatches(partition, from);
-    reference.demand(
-      startOffset === reference.startAfter(replica.appliedIndex),
-      `a replica begins at offset ${startOffset}`,
-    );
+    const start = reference.startAfter(replica.appliedIndex);
+    reference.demand(startOffset === start, `a replica begins at offset ${startOffset}`);
     const next = reference.checkBatches(from, kept);
     reference.demand(
       next === Math.max(from, endOffset),

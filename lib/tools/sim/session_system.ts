@@ -87,11 +87,11 @@ export class SessionSystem<Command, Question, Answer, Machine extends StateMachi
     }
     /** Of the first n reads, the latest moment that one of them must have seen. */
     const seen = [0];
-    for (const look of reads) {
-      const from = Math.max(look.knownBefore, seen[look.readsBefore]);
-      const moment = earliestMoment(reference, look, from);
-      const asked = `${JSON.stringify(look.question)} between ${from} and ${look.highestAfter}`;
-      demand(moment !== null, `a read is stale: ${asked}: ${JSON.stringify(look.answer)}`);
+    for (const read of reads) {
+      const from = Math.max(read.knownBefore, seen[read.readsBefore]);
+      const moment = earliestMoment(reference, read, from);
+      const asked = `${JSON.stringify(read.question)} between ${from} and ${read.highestAfter}`;
+      demand(moment !== null, `a read is stale: ${asked}: ${JSON.stringify(read.answer)}`);
       seen.push(Math.max(seen[seen.length - 1], moment!));
     }
   }
@@ -131,13 +131,13 @@ function earliestMoment<Command, Question, Answer>(
   { question, answer, highestAfter }: Read<Question, Answer>,
   from: Index,
 ): Index | null {
-  const { pages } = reference;
-  let page = pages.length - 1;
-  while (pages[page] > from) page -= 1;
+  const { versions } = reference;
+  let version = versions.length - 1;
+  while (versions[version] > from) version -= 1;
   // The last entry's commands have positions up to below the next index.
   const end = Math.floor(Math.max(from, highestAfter)) + 1;
-  for (; page < pages.length && pages[page] < end; page += 1) {
-    if (reference.isTrue(page, question, answer)) return Math.max(from, pages[page]);
+  for (; version < versions.length && versions[version] < end; version += 1) {
+    if (reference.isTrue(version, question, answer)) return Math.max(from, versions[version]);
   }
   return null;
 }

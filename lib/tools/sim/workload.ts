@@ -42,12 +42,12 @@ export interface WorkloadSpec<Command, Question, Answer, Machine extends StateMa
 export interface Reference<Command, Question, Answer> {
   /** Takes the next command of the log; `first`: its request id is new. */
   enter(noted: Noted<Command>, first: boolean): void;
-  /** Indexes after which something may be otherwise than before, from 0, ascending. */
-  readonly pages: readonly Index[];
+  /** The index at which each version of the state begins, from 0, ascending. */
+  readonly versions: readonly Index[];
   /** How an answer differs from the reference model, or null. `index`: of the request's first command. */
   wrongAnswer(index: Index, command: Command, answer: Answer): string | null;
-  /** Whether an answer is true on the page of this number. */
-  isTrue(page: number, question: Question, answer: Answer): boolean;
+  /** Whether an answer is true in the version of this number. */
+  isTrue(version: number, question: Question, answer: Answer): boolean;
 }
 
 /** A mutation and what became of it. */
@@ -116,7 +116,7 @@ export class SessionClient<Command, Question, Answer> implements SimClient {
   private async work(group: number): Promise<void> {
     const { random, habits } = this;
     if (random.chance(0.3)) {
-      await this.look(group, this.spec.drawQuestion(random));
+      await this.read(group, this.spec.drawQuestion(random));
       return;
     }
     const count = habits.burst > 1 ? random.between(1, habits.burst) : 1;
@@ -132,11 +132,11 @@ export class SessionClient<Command, Question, Answer> implements SimClient {
   async prove(group: number): Promise<void> {
     const { proofCommand, proofQuestion } = this.spec;
     while (!await this.mutate(group, proofCommand));
-    while (!await this.look(group, proofQuestion));
+    while (!await this.read(group, proofQuestion));
   }
 
   /** Asks; true when there was an answer. */
-  private async look(group: number, question: Question): Promise<boolean> {
+  private async read(group: number, question: Question): Promise<boolean> {
     const record = this.records[group];
     const { known: knownBefore, reads: { length: readsBefore } } = record;
     const bytes = await this.attempt(group, "query", this.spec.app.encodeQuestion(question));

@@ -34,21 +34,18 @@ export class DeploymentInjector extends FaultInjector<DeploymentFault, Machine> 
   }
 
   protected override inject(fault: DeploymentFault): boolean {
+    const hasFewServers = (this.deployment.metadata?.brokers.size ?? 0) < 3;
+    // The only vote would go to a second server whose disk is gone.
+    if (fault.kind === "drain" && this.fired.has("lost_copy") && hasFewServers) return false;
     switch (fault.kind) {
       case "drain":
-        // The only vote would go to a second server whose disk is gone.
-        if (this.fired.has("lost_copy") && (this.deployment.metadata?.brokers.size ?? 0) < 3) {
-          return false;
-        }
-        this.operator.wish(fault);
-        return true;
       case "move":
       case "rebalance":
       case "alter":
       case "grow":
       case "short_topic":
       case "retire":
-        this.operator.wish(fault);
+        this.operator.request(fault);
         return true;
       case "raise":
         void this.operator.raiseLevel();

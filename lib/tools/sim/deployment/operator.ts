@@ -1,6 +1,6 @@
 /**
- * An operator at a command line: every wish is one request to the managers, repeated for a few
- * seconds like `trilog` does, and then given up. What was wished for goes on by itself.
+ * An operator at a command line: every command is one request to the managers, repeated for a few
+ * seconds like `trilog` does, and then given up. What was requested goes on by itself.
  */
 
 import { sleep } from "../../../base/clock.ts";
@@ -56,8 +56,8 @@ export class Operator extends ClientProcess {
   /** Recoveries of partitions and replacements of managers: they are seen through. */
   private readonly unfinished: Promise<void>[] = [];
 
-  /** Begins to wish for something; the answer comes later, if at all. */
-  wish(fault: OperatorFault): void {
+  /** Sends the requests of a fault; the answer comes later, if at all. */
+  request(fault: OperatorFault): void {
     const ended = this.carryOut(fault).catch(() => {});
     // Nothing may go while the deployment is read through.
     if (fault.kind === "short_topic") this.unfinished.push(ended);

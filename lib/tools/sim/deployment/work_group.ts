@@ -33,7 +33,7 @@ export class SimulatedWork {
       () => this.termOfHome(),
     );
     this.seats = numbered("w", plan?.workers ?? 0).map((name) =>
-      new WorkerSeat(deployment, name, random.fork(), plan!, this.judge)
+      new WorkerSeat(deployment, name, random.fork(), this.judge)
     );
   }
 

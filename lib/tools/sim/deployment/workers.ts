@@ -9,7 +9,7 @@ import type { Worker } from "../../../queue/client/worker.ts";
 import { type WorkAnswer, workMethod, type WorkRequest } from "../../../queue/protocol/mod.ts";
 import { type ClientProcess, Seat } from "./clients.ts";
 import type { Deployment } from "./deployment.ts";
-import { DEAD_LETTERS, type WorkPlan } from "./options.ts";
+import { DEAD_LETTERS } from "./options.ts";
 import type { WorkJudge } from "./work_judge.ts";
 
 export const WORK_GROUP = "jobs";
@@ -17,13 +17,9 @@ export const WORK_GROUP = "jobs";
 const AGAIN_MS = 500;
 
 export class WorkerSeat extends Seat {
-  constructor(
-    deployment: Deployment,
-    name: string,
-    random: Prng,
-    private readonly plan: WorkPlan,
-    private readonly judge: WorkJudge,
-  ) {
+  private readonly plan = this.deployment.options.work!;
+
+  constructor(deployment: Deployment, name: string, random: Prng, private judge: WorkJudge) {
     super(deployment, name, random);
   }
 
