@@ -23,8 +23,8 @@ import {
   metricsMethod,
 } from "../../lib/queue/protocol/mod.ts";
 import { dashboardRoutes } from "../../lib/tools/dashboard/mod.ts";
-import { percentOfCore } from "../bench/processor_time.ts";
 import { sleep } from "../e2e/harness.ts";
+import { processorMs } from "../processor_time.ts";
 import { broker, cluster, partition } from "../queue/manager/status_fixture.ts";
 import { launch, openPage } from "./browser.ts";
 import { findChromium } from "../programs.ts";
@@ -134,8 +134,9 @@ Deno.test({
       for (const view of ["", "topics/many/0"]) {
         await page.goto(`${url}#/${view}`);
         await sleep(1_000);
-        const before = await scriptMs();
-        const manager = (await percentOfCore([Deno.pid], LOOK_MS)).toFixed(1);
+        const [before, beforeMs] = [await scriptMs(), processorMs()];
+        await sleep(LOOK_MS);
+        const manager = ((processorMs() - beforeMs) / LOOK_MS * 100).toFixed(1);
         const scripts = ((await scriptMs() - before) / LOOK_MS * 100).toFixed(1);
         const longest = await page.evaluate("Math.round(longest)");
         console.log(

@@ -162,6 +162,8 @@ class Trial {
     const { code } = await process.status;
     this.process = null;
     watch.cancel();
+    // A program that ends at once must not use up its starts in a moment.
+    await sleep(systemClock, PAUSE_MS);
     return { code, errors: (await errors).trim() };
   }
 

@@ -11,8 +11,10 @@ export function embedded(program: string, mark: string, content: object): string
   return parts.join(JSON.stringify(JSON.stringify(content)));
 }
 
+const CONTENTS = { "@COURSE@": bundleCourse, "@LAB_PAGE@": bundlePage };
+
 if (import.meta.main) {
   const [mark, path] = Deno.args;
-  const content = await (mark === "@COURSE@" ? bundleCourse() : bundlePage());
+  const content = await CONTENTS[mark as keyof typeof CONTENTS]();
   await Deno.writeTextFile(path, embedded(await Deno.readTextFile(path), mark, content));
 }

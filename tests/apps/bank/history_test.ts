@@ -1,7 +1,12 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { InvariantError } from "../../../lib/base/assert.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { type HistoryRecord, HistoryRing, type Movement } from "../../../lib/apps/bank/history.ts";
+import {
+  type HistoryRecord,
+  HistoryRing,
+  type Movement,
+  RECORD_BYTES,
+} from "../../../lib/apps/bank/history.ts";
 
 const MOVEMENTS: readonly Movement[] = ["deposit", "withdraw", "transfer_in", "transfer_out"];
 
@@ -24,7 +29,7 @@ Deno.test("a ring gives back the newest records, oldest first, at every fill", (
     all.push(record(number));
     if (number > 20 && number % 97 !== 0 && Math.abs(number - 1_000) > 3) continue;
     assertEquals(ring.list(), all.slice(-limits.historyEntries));
-    assertEquals(ring.packedBytes / 37, Math.min(all.length, limits.historyEntries));
+    assertEquals(ring.packedBytes / RECORD_BYTES, Math.min(all.length, limits.historyEntries));
   }
 });
 

@@ -120,7 +120,7 @@ function voteResponse(response: VoteResponse, from: string, to: string): Describ
 function appendRequest(request: AppendRequest, from: string, to: string): Described {
   const { term, prev, entries, commit } = request;
   if (entries.length === 0) {
-    const text = `${from} reads for the place up to which the log of ${to} equals its own: does ` +
+    const text = `${from} looks for the place up to which the log of ${to} equals its own: does ` +
       `entry ${prev.index} have term ${prev.term} there?`;
     return { topic: "entries", title: `probe at ${prev.index}`, why: why("consistency", text) };
   }

@@ -10,7 +10,7 @@ export interface Why {
 
 const RAFT = "lib/consensus/raft/";
 
-/** The rules that answers rest on. Each file is in the repository; a test reads. */
+/** The rules that answers rest on. A test checks that each file is in the repository. */
 export const RULES = {
   election: { source: "paper 5.2", file: `${RAFT}election.ts` },
   preVote: { source: "thesis 9.6", file: `${RAFT}election.ts` },
