@@ -4,6 +4,10 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import * as present from "trilog/client";
 import { LATER_TERMS } from "../../lib/consensus/storage/first_terms.ts";
+import { DenoDisk } from "../../lib/consensus/storage/deno_disk.ts";
+import { inspectDirectory } from "../../lib/consensus/storage/inspect.ts";
+import { PartitionMachine } from "../../lib/queue/partition/machine.ts";
+import { replay } from "../../lib/tools/inspect/replay.ts";
 import { eventually, freePort, skippedIf } from "../e2e/harness.ts";
 import { buildReleased, hasSources, RELEASED } from "./builds.ts";
 import { type Library, messagesOf } from "./messages.ts";
@@ -42,4 +46,12 @@ test(`what ${RELEASED} refused to open, and left changed, opens with all its mes
   const said = () => running.map((broker) => broker.text("stderr")).join("");
   const [, term] = await eventually("a leader's line", () => LEADS.exec(said()));
   assert(Number(term) > LATER_TERMS, term);
+  // `inspect --at` decides them so, too; entry 7 is a batch after the first snapshot.
+  await Promise.all(running.map((broker) => broker.terminate()));
+  const disk = new DenoDisk(join(folder, "queue-hard", "b1"));
+  const logs = inspectDirectory(disk).groups.find(({ identity }) =>
+    identity!.group.startsWith("p/1/")
+  )!;
+  const { machine } = replay(disk, logs, { index: 7 });
+  assert(machine instanceof PartitionMachine && machine.isOfFirstRelease);
 });

@@ -23,7 +23,7 @@ export class AppliedState {
   }
 
   /** The machine's answer to a command; null for other entries. `present`: the replica's term. */
-  take(entry: Entry, present: Term = entry.term): Packable {
+  take(entry: Entry, present: Term): Packable {
     const { index, term, timeMs, kind, data } = entry;
     assert(index === this.index + 1, "entries are applied in order, each once");
     let { membership } = this.meta;

@@ -82,7 +82,7 @@ export function replay(
   const state = new AppliedState(whole, start ?? blank);
   for (const entry of log.entries(state.index + 1)) {
     if (entry.index > (commit ?? log.hardState.commit) || !isBefore(entry)) break;
-    state.take(entry);
+    state.take(entry, log.hardState.term);
   }
   return { machine, whole, meta: state.meta };
 }

@@ -57,9 +57,9 @@ Deno.test("a machine gets the level that is in force where an entry lies", () =>
   const machine = new Register();
   const meta = { last: { index: 7, term: 1 }, timeMs: 0, membership: atLevel(membership, 2) };
   const state = new AppliedState(machine, meta);
-  state.take(command(8, 1));
-  state.take(change(9, 1, membership));
-  state.take(command(10, 1));
+  state.take(command(8, 1), 1);
+  state.take(change(9, 1, membership), 1);
+  state.take(command(10, 1), 1);
   assertEquals(machine.levels, [2, 1]);
 });
 
