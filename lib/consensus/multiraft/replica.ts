@@ -94,6 +94,8 @@ export class Replica {
   /** Reads that found no descriptor: an empty answer would mean that the entries are gone. */
   private readonly waitingFetches: Fetch[] = [];
   private retryTimer: Timer | null = null;
+  /** Room may come and go with each write: the warning comes at most once for each retry. */
+  private hasWarnedOfFullDisk = false;
   /** The core is asked for its output again in any case: an input needs no other turn. */
   private isProcessing = false;
   private closed = false;
@@ -428,7 +430,10 @@ export class Replica {
       return;
     }
     if (this.diskFull && !wasFull) {
-      this.logger.warn("the disk is full: entries wait in memory until there is room");
+      if (!this.hasWarnedOfFullDisk) {
+        this.logger.warn("the disk is full: entries wait in memory until there is room");
+      }
+      this.hasWarnedOfFullDisk = true;
       this.retryLater();
     }
     if (this.writes.wantsSync) this.context.markUnsynced(this);
@@ -440,6 +445,7 @@ export class Replica {
   private retryLater(): void {
     this.retryTimer ??= this.context.clock.after(RETRY_MS, () => {
       this.retryTimer = null;
+      this.hasWarnedOfFullDisk = false;
       this.context.markDirty(this);
     });
   }

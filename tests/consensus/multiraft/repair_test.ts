@@ -41,14 +41,16 @@ function rot(node: Node, bytes: number, part = 0.5): void {
 }
 
 /** A cluster with several segments whose third node lacks most of them; caches are empty. */
-async function lagging() {
-  const { cluster, others: [third] } = await withLeader(3, KEEPING);
-  cluster.kill(third);
+async function lagging(size = 3) {
+  const { cluster, others } = await withLeader(size, KEEPING);
+  const behind = others.slice(0, size >> 1);
+  const [third] = behind;
+  for (const node of behind) cluster.kill(node);
   await put(cluster, 200);
   await cluster.level();
   cluster.reboot(cluster.running);
   const leader = await cluster.elected();
-  return { cluster, third, leader, follower: cluster.others(third, leader)[0] };
+  return { cluster, third, behind, leader, follower: cluster.others(...behind, leader)[0] };
 }
 
 /** Whether every entry of a node's log can be read. */
@@ -315,18 +317,18 @@ Deno.test("a process that may open no more files reads closed segments later, an
 });
 
 Deno.test("reads that found no descriptor are repeated by one timer, however many turns pass", async () => {
-  const { cluster, third, leader } = await lagging();
+  const { cluster, behind, leader } = await lagging(5);
   const replica = cluster.replica(leader);
   // The pass over the closed segments is over by then.
   await cluster.run(1_000);
   const shortage = new Shortage(true);
   before(replica.store, "read", () => shortage.strike("open", "a.segment"));
-  cluster.restart(third);
-  await cluster.until("a read is refused", () => shortage.refused > 0);
+  for (const node of behind) cluster.restart(node);
+  await cluster.until("both reads are refused", () => shortage.refused === 2);
   for (let turn = 0; turn < 100; turn += 1) replica.process();
-  assertEquals(shortage.refused, 1);
+  assertEquals(shortage.refused, 2);
   await cluster.run(500);
-  assertEquals(shortage.refused, 3);
+  assertEquals(shortage.refused, 6);
   shortage.isOn = false;
   await cluster.level();
 });
