@@ -143,7 +143,8 @@ function evenOut(
 
 /** Shares of the same subscribers as one. */
 function merged(shares: readonly Share[]): Share[] {
-  const alike = Map.groupBy(shares, ({ subscribers }) => subscribers.join());
+  // A member's id may have commas, but no spaces.
+  const alike = Map.groupBy(shares, ({ subscribers }) => subscribers.join(" "));
   return [...alike.values()].map((same) => ({
     partitions: same.flatMap(({ partitions }) => partitions),
     subscribers: same[0].subscribers,

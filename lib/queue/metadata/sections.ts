@@ -101,7 +101,7 @@ export const sections: readonly Section[] = [
     add: (state, user) => state.users.set(user.name, ownCopy(user)),
   }),
   listSection("audit", auditEntry, {
-    all: (state) => [...state.audit],
+    all: (state) => state.audit,
     add: (state, entry) => state.audit.push(entry),
   }),
   optional(valueSection("topic_options", t.name, topicOptions, (state) => state.topicOptions)),
@@ -150,8 +150,8 @@ function setSection(name: string, setOf: (state: MetadataState) => Set<string>):
 }
 
 interface Listing<T> {
-  /** A list of its own, which does not change any more. */
-  all(state: MetadataState): readonly T[];
+  /** The records must never change. */
+  all(state: MetadataState): Iterable<T>;
   add(state: MetadataState, item: T): unknown;
   /** For a section of version 2: reads version 1. */
   readonly first?: (saved: Packable, thing: string) => readonly T[];
@@ -162,7 +162,8 @@ function listSection<T>(name: string, codec: t.Codec<T>, { all, add, first }: Li
     name,
     version: first === undefined ? 1 : 2,
     save(state) {
-      const records = all(state);
+      // A copy: commands are applied while a checkpoint is written.
+      const records = [...all(state)];
       // Each is encoded when it is taken: those of large clusters take a second.
       const encoded = () => records.values().map((record) => codec.encode(record));
       return { length: records.length, [Symbol.iterator]: encoded };

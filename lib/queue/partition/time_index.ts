@@ -19,8 +19,7 @@ export class TimeIndex {
 
   /** The same of those before entry `index`. */
   sizeBefore(index: number): number {
-    const before = this.points.filter((point) => point.index < index);
-    return before.reduce((sum, point) => sum + point.sizeBytes, 0);
+    return this.points.reduce((sum, one) => one.index < index ? sum + one.sizeBytes : sum, 0);
   }
 
   /** Latest of the producers' timestamps that are kept; 0 without any. */

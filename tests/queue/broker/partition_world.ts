@@ -72,6 +72,7 @@ export class PartitionWorld {
 
   private readEntries(from: number, maxBytes: number): Entry[] {
     if (from >= this.rottenFrom) throw new TrilogError("unavailable", "Cannot read entries: rot");
+    if (from < this.entries[0]?.index) return [];
     const found: Entry[] = [];
     let bytes = 0;
     for (const entry of this.entries) {

@@ -35,6 +35,13 @@ interface Case {
 
 const cases: readonly Case[] = [
   {
+    name: "a member with a comma in its name is not taken for two",
+    strategy: "round_robin",
+    members: [...members("ab", "x"), { id: "a,b", topics: ["y"] }],
+    topics: [topic("x", 2), topic("y", 2)],
+    expected: "a: x0 | a,b: y0 y1 | b: x1",
+  },
+  {
     name: "range gives ranges, the first members one more",
     strategy: "range",
     members: members("abc", "x"),

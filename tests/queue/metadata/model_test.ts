@@ -6,6 +6,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { decodeAnswer, encodeCommand } from "../../../lib/queue/metadata/command.ts";
+import { noteMoment } from "../../../lib/queue/metadata/history.ts";
 import type { MetadataView } from "../../../lib/queue/metadata/state.ts";
 import { draws } from "./draws.ts";
 import { clusterOf } from "./fixture.ts";
@@ -158,4 +159,12 @@ Deno.test("random commands keep every invariant, and replicas restored at any po
     const times = done.get(`registrations.${word}`) ?? 0;
     assert(times > 5, `registrations.${word} happened ${times} times`);
   }
+});
+
+Deno.test("a frozen state shows no moment that is noted while its checkpoint is written", () => {
+  const cluster = clusterOf(1);
+  cluster.run(noteMoment, { term: 1, seen: "before" });
+  const [snapshot, frozen] = [cluster.machine.snapshot(), cluster.machine.freeze()];
+  cluster.run(noteMoment, { term: 1, seen: "after" });
+  assertEquals(concatBytes([...frozen]), snapshot);
 });
