@@ -36,6 +36,9 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
   });
 }
 
+/** Longest time that one piece of work keeps the process from reading, sending and ticking. */
+export const STRETCH_MS = 10;
+
 /** Lets other work go on, that for new input of the network as well: for use in work that takes long. */
 export function giveWay(clock: Pick<Clock, "nextTurn">): Promise<void> {
   return new Promise((resolve) => clock.nextTurn(resolve, true));

@@ -84,10 +84,7 @@ export const label: Codec<string> = plain(
 );
 
 /** Any value, as it travels. */
-export const packed: Codec<Packable> = {
-  encode: same,
-  decode: same,
-};
+export const packed: Codec<Packable> = { encode: same, decode: same };
 
 /** One of a few words. */
 export function word<const W extends string>(...words: readonly W[]): Codec<W> {

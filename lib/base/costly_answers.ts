@@ -4,13 +4,10 @@
  * own, so that other work goes on in between.
  */
 
-import { type Clock, giveWay } from "./clock.ts";
+import { type Clock, giveWay, STRETCH_MS } from "./clock.ts";
 import { TrilogError } from "./errors.ts";
 import { KeyedMutex } from "./keyed_mutex.ts";
 import { limits } from "./limits.ts";
-
-/** Input of the network must not wait for longer. To take it in before each answer would be slow. */
-const INPUT_EVERY_MS = 10;
 
 export class CostlyAnswers {
   private readonly line = new KeyedMutex<"turn">(limits.connections);
@@ -27,16 +24,13 @@ export class CostlyAnswers {
       if (call?.signal.aborted === true) {
         throw new TrilogError("cancelled", "Cannot answer request: the caller has gone");
       }
-      await this.pause();
+      const { clock } = this;
+      // The answer before this one is made by then.
+      await new Promise<void>((resolve) => clock.nextTurn(resolve));
+      // To take in the network's input before each answer would be slow.
+      if (clock.monotonicMs() - this.inputAtMs < STRETCH_MS) return;
+      await giveWay(clock);
+      this.inputAtMs = clock.monotonicMs();
     });
-  }
-
-  private async pause(): Promise<void> {
-    const { clock } = this;
-    // The answer before this one is made by then.
-    await new Promise<void>((resolve) => clock.nextTurn(resolve));
-    if (clock.monotonicMs() - this.inputAtMs < INPUT_EVERY_MS) return;
-    await giveWay(clock);
-    this.inputAtMs = clock.monotonicMs();
   }
 }

@@ -6,10 +6,9 @@
 import type { TrilogError } from "./errors.ts";
 import { listed } from "./listed.ts";
 
-/** A server that was asked, by its name for people. */
 interface Failure {
-  readonly name: string | undefined;
-  readonly address: string;
+  /** The server that was asked, for people. */
+  readonly label: string;
   readonly error: TrilogError;
 }
 
@@ -30,11 +29,8 @@ export class Failures {
     }
     this.late.delete(address);
     this.byAddress.delete(address);
-    this.byAddress.set(address, { address, name, error });
-  }
-
-  get isEmpty(): boolean {
-    return this.byAddress.size === 0;
+    const label = name === undefined ? address : `${name} (${address})`;
+    this.byAddress.set(address, { label, error });
   }
 
   clear(): void {
@@ -45,7 +41,7 @@ export class Failures {
   /** The servers that no answer came from: `m1 (127.0.0.1:9001) and m2 (127.0.0.1:9002)`. */
   get silent(): string | null {
     const silent = [...this.byAddress.values()].filter(({ error }) => !error.answered);
-    return silent.length === 0 ? null : listed(silent.map(label).sort());
+    return silent.length === 0 ? null : listed(silent.map(({ label }) => label).sort());
   }
 
   /** How many of them did not answer. */
@@ -70,8 +66,4 @@ export class Failures {
 /** The state part of an error's message. */
 export function stateOf(error: TrilogError): string {
   return error.message.slice(error.message.indexOf(": ") + 2);
-}
-
-function label({ name, address }: Failure): string {
-  return name === undefined ? address : `${name} (${address})`;
 }

@@ -20,7 +20,7 @@ export interface Logger {
 export interface LoggerOptions {
   readonly level: LogLevel;
   readonly format: "text" | "json";
-  readonly clock: Clock;
+  readonly clock: Pick<Clock, "wallMs">;
   /** Takes one finished line without its newline. */
   readonly write: (line: string) => void;
 }
@@ -28,8 +28,9 @@ export interface LoggerOptions {
 const rank: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
 
 export function createLogger(options: LoggerOptions, fields: LogFields = {}): Logger {
-  const emit = (level: LogLevel, message: string, more: LogFields = {}) => {
-    if (rank[level] < rank[options.level]) return;
+  const enabled = (level: LogLevel) => rank[level] >= rank[options.level];
+  const writer = (level: LogLevel) => (message: string, more?: LogFields) => {
+    if (!enabled(level)) return;
     const time = new Date(options.clock.wallMs()).toISOString();
     const all = { ...fields, ...more };
     options.write(
@@ -39,12 +40,12 @@ export function createLogger(options: LoggerOptions, fields: LogFields = {}): Lo
     );
   };
   return {
-    debug: (message, more) => emit("debug", message, more),
-    info: (message, more) => emit("info", message, more),
-    warn: (message, more) => emit("warn", message, more),
-    error: (message, more) => emit("error", message, more),
+    debug: writer("debug"),
+    info: writer("info"),
+    warn: writer("warn"),
+    error: writer("error"),
     with: (more) => createLogger(options, { ...fields, ...more }),
-    enabled: (level) => rank[level] >= rank[options.level],
+    enabled,
   };
 }
 

@@ -3,26 +3,15 @@
  * that its owner increments; names and labels are added only when they are read (`families`).
  */
 
-/** Upper bounds of a histogram's buckets, ascending, in seconds: 50 us to 10 s. */
+/** Upper bounds of a histogram's buckets, ascending, in seconds: 50 us to 10 s, a row for each decade. */
 export const LATENCY_BOUNDS_SECONDS: readonly number[] = [
-  0.00005,
-  0.0001,
-  0.00025,
-  0.0005,
-  0.001,
-  0.0025,
-  0.005,
-  0.01,
-  0.025,
-  0.05,
-  0.1,
-  0.25,
-  0.5,
-  1,
-  2.5,
-  5,
-  10,
-];
+  [0.00005, 0.0001],
+  [0.00025, 0.0005, 0.001],
+  [0.0025, 0.005, 0.01],
+  [0.025, 0.05, 0.1],
+  [0.25, 0.5, 1],
+  [2.5, 5, 10],
+].flat();
 
 /** Counts durations by size. */
 export class Histogram {

@@ -260,9 +260,9 @@ class Reader {
       case 0xc6:
         return this.slice(this.unsigned32());
       case 0xca:
-        return this.float(4).getFloat32(0);
+        return viewOf(this.slice(4)).getFloat32(0);
       case 0xcb:
-        return this.float(8).getFloat64(0);
+        return viewOf(this.slice(8)).getFloat64(0);
       case 0xcc:
         return this.unsigned8();
       case 0xcd:
@@ -358,10 +358,6 @@ class Reader {
     this.skip(4);
     const { bytes, at } = this;
     return (bytes[at - 4] << 24 | bytes[at - 3] << 16 | bytes[at - 2] << 8 | bytes[at - 1]) >>> 0;
-  }
-
-  private float(width: number): DataView {
-    return viewOf(this.slice(width));
   }
 
   private exact(value: number): number {

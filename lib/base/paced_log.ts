@@ -10,9 +10,8 @@ import type { LogFields, Logger } from "./logger.ts";
 /** Shortest time between two lines of one kind, in milliseconds. */
 export const LINE_PERIOD_MS = 1_000;
 
+/** What happened since the last line of a kind. */
 interface Kind {
-  readonly message: string;
-  /** Events since the last line. */
   count: number;
   newest: () => LogFields;
 }
@@ -37,22 +36,16 @@ export class PacedLog {
       kind.newest = fields;
       return;
     }
-    this.logger.info(message, counted(fields(), count));
-    this.kinds.set(key, { message, count: 0, newest: fields });
-    this.clock.after(LINE_PERIOD_MS, () => this.look(key));
+    this.flush(key, message, { count, newest: fields });
   }
 
   /** Writes the line of the events since the last one; a kind without any is forgotten. */
-  private look(key: string): void {
-    const kind = this.kinds.get(key)!;
-    const { message, count, newest } = kind;
-    if (count === 0) {
-      this.kinds.delete(key);
-      return;
-    }
+  private flush(key: string, message: string, { count, newest }: Kind): void {
+    if (count === 0) return void this.kinds.delete(key);
     this.logger.info(message, counted(newest(), count));
-    kind.count = 0;
-    this.clock.after(LINE_PERIOD_MS, () => this.look(key));
+    const next: Kind = { count: 0, newest };
+    this.kinds.set(key, next);
+    this.clock.after(LINE_PERIOD_MS, () => this.flush(key, message, next));
   }
 }
 

@@ -11,8 +11,6 @@ export type ReadTime =
   /** Follows the name of what was read, such as "time". */
   | { readonly fault: string };
 
-const EXAMPLE = "2026-11-21T08:00:00Z";
-
 const DATE = /^([+-]\d{6}|\d{4})-(\d\d)-(\d\d)/;
 const CLOCK = /^(?:[Tt]| +)(\d\d):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?/;
 const ZONE = /^ *(?:(Z|z|UTC|GMT)|([+-])(\d\d):?(\d\d)?)$/;
@@ -28,13 +26,12 @@ export function readTime(given: unknown): ReadTime {
   if (/^-?\d+$/.test(text)) return fromNumber(Number(text));
   const date = DATE.exec(text);
   const shown = JSON.stringify(given) ?? "nothing";
-  if (date === null) return { fault: `${shown} is not a time such as ${EXAMPLE}` };
+  const noTime = { fault: `${shown} is not a time such as 2026-11-21T08:00:00Z` };
+  if (date === null) return noTime;
   const clock = CLOCK.exec(text.slice(date[0].length));
   const zoneText = text.slice(date[0].length + (clock?.[0].length ?? 0));
   const zone = ZONE.exec(zoneText);
-  if (zoneText !== "" && (zone === null || clock === null)) {
-    return { fault: `${shown} is not a time such as ${EXAMPLE}` };
-  }
+  if (zoneText !== "" && (zone === null || clock === null)) return noTime;
   const [year, month, day] = date.slice(1).map(Number);
   const [hour, minute, second] = (clock ?? []).slice(1, 4).map((part) => Number(part ?? 0));
   const ms = Math.floor(Number(`0.${clock?.[4] ?? 0}`) * 1_000);
@@ -57,14 +54,9 @@ type Fields = readonly [
 
 function fromNumber(number: number): ReadTime {
   if (Number.isInteger(number) && number >= LEAST_MS && number < MOST_MS) return { timeMs: number };
-  const unit = !Number.isInteger(number) || number <= 0
-    ? null
-    : number < LEAST_MS
-    ? "seconds"
-    : number < MOST_MS * 1_000
-    ? "microseconds"
-    : "nanoseconds";
-  const guess = unit === null ? "" : ` (these look like ${unit})`;
+  const finer = number < MOST_MS * 1_000 ? "microseconds" : "nanoseconds";
+  const unit = number < LEAST_MS ? "seconds" : finer;
+  const guess = Number.isInteger(number) && number > 0 ? ` (these look like ${unit})` : "";
   return { fault: `${number} is not a time in milliseconds since 1970${guess}` };
 }
 

@@ -9,15 +9,17 @@ const INVISIBLE = /[\p{C}\p{Zl}\p{Zp}\ufffd]|(?! )\p{Zs}/u;
 /** `text` in quotes, with what does not show as `\u{...}`, and cut where it is long. */
 export function visible(text: string): string {
   const characters = [...text.slice(0, SHOWN_CHARACTERS * 2)];
-  let shown = "";
-  for (const character of characters.slice(0, SHOWN_CHARACTERS)) shown += escaped(character);
+  const shown = characters.slice(0, SHOWN_CHARACTERS).map(escaped).join("");
   const cut = characters.length > SHOWN_CHARACTERS || text.length > SHOWN_CHARACTERS * 2;
   return `"${shown}"${cut ? "..." : ""}`;
 }
 
 function escaped(character: string): string {
   if (character === '"' || character === "\\") return `\\${character}`;
-  if (!INVISIBLE.test(character)) return character;
+  return INVISIBLE.test(character) ? numbered(character) : character;
+}
+
+function numbered(character: string): string {
   return `\\u{${character.codePointAt(0)!.toString(16)}}`;
 }
 
@@ -30,7 +32,5 @@ const CONTROLS = /[\u0000-\u001f\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2
  * `\u{...}`. `kept`: one of them that the caller writes on purpose, such as its own line ends.
  */
 export function printable(text: string, kept = ""): string {
-  return text.replace(CONTROLS, (character) => {
-    return character === kept ? character : `\\u{${character.codePointAt(0)!.toString(16)}}`;
-  });
+  return text.replace(CONTROLS, (control) => control === kept ? control : numbered(control));
 }

@@ -8,16 +8,8 @@ Deno.test("attack: escape sequences of others reach the terminal and the log", (
   assertEquals(printable(attack), shown);
   assertEquals(printable("one\ntwo", "\n"), "one\ntwo");
   const lines: string[] = [];
-  const clock = { wallMs: () => 0, monotonicMs: () => 0, after: () => ({ cancel() {} }) };
-  const options = {
-    level: "info",
-    format: "text",
-    write: (line: string) => lines.push(line),
-  } as const;
-  const logger = createLogger({
-    ...options,
-    clock: { ...clock, nextTurn: () => Promise.resolve() },
-  });
+  const write = (line: string) => lines.push(line);
+  const logger = createLogger({ level: "info", format: "text", clock: { wallMs: () => 0 }, write });
   logger.info(`it says ${attack}`, { name: "x\u001b[0m" });
   assertEquals(lines, [`1970-01-01T00:00:00.000Z info  it says ${shown} name=x\\u{1b}[0m`]);
 });

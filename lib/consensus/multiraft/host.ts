@@ -7,7 +7,7 @@
  * wait for a turn to campaign, have no ticks at all.
  */
 
-import type { Clock, Timer } from "../../base/clock.ts";
+import { type Clock, STRETCH_MS, type Timer } from "../../base/clock.ts";
 import { token } from "../../base/codec.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
@@ -540,8 +540,6 @@ function senderOf(input: Input): ReplicaId | null {
 
 /** Codes of errors that end one replica: rot, files that were put back, a state that diverged. */
 const OF_ONE_GROUP: readonly ErrorCode[] = ["corrupt", "rolled_back", "diverged"];
-/** Longest time that a turn keeps the process from reading, sending and ticking. */
-const STRETCH_MS = 10;
 /** Quiet for so many heartbeats, a group becomes quiescent. */
 const QUIESCE_HEARTBEATS = 4;
 /** Timeouts grow by at most this many election timeouts while the processor is short. */

@@ -10,8 +10,6 @@ import type { Outcome } from "./turn_batches.ts";
 
 /** About what a value takes beside its content. */
 const VALUE_BYTES = 100;
-/** Questions are answered for so long in one turn: other work must not wait for longer. */
-const STRETCH_MS = 10;
 
 /** Questions that came together. */
 export interface Asked {
@@ -36,8 +34,6 @@ export class Answering {
   private readonly budget: TurnBudget;
   /** What the answers of unfinished batches take. */
   private heldBytes = 0;
-  /** Time for answers in this turn. */
-  private usedMs = 0;
 
   constructor(private readonly clock: Clock) {
     this.budget = new TurnBudget(clock);
@@ -50,10 +46,10 @@ export class Answering {
   async answer(asked: Asked): Promise<readonly Outcome[]> {
     const batch: Batch = { ...asked, outcomes: [], heldBytes: 0 };
     try {
-      if (this.line.size === 0 && !this.isTurnOver) this.answerSome(batch);
+      if (this.line.size === 0 && !this.budget.isSpent) this.answerSome(batch);
       while (batch.outcomes.length < asked.questions.length) {
         await this.line.run("questions", async () => {
-          while (this.isTurnOver) await giveWay(this.clock);
+          while (this.budget.isSpent) await giveWay(this.clock);
           if (this.clock.monotonicMs() >= asked.endMs) throw noTime();
           this.answerSome(batch);
         });
@@ -66,34 +62,19 @@ export class Answering {
 
   /** Answers at least one more question. */
   private answerSome(batch: Batch): void {
-    const { questions, outcomes } = batch;
+    const { questions, outcomes, machine } = batch;
     let nowMs = this.clock.monotonicMs();
     do {
-      outcomes.push(this.outcomeOf(questions[outcomes.length], batch));
+      const isFull = this.heldBytes >= TURN_BYTES;
+      const outcome = isFull ? NO_MEMORY : machine.query(questions[outcomes.length]);
+      outcomes.push(outcome);
+      const bytes = outcome instanceof TrilogError ? 0 : weightOf(outcome);
+      batch.heldBytes += bytes;
+      this.heldBytes += bytes;
       const beforeMs = nowMs;
       nowMs = this.clock.monotonicMs();
-      this.use(nowMs - beforeMs);
-    } while (outcomes.length < questions.length && !this.isTurnOver);
-  }
-
-  private outcomeOf(question: Uint8Array, batch: Batch): Outcome {
-    if (this.heldBytes >= TURN_BYTES) return NO_MEMORY;
-    const answer = batch.machine.query(question);
-    const bytes = weightOf(answer);
-    batch.heldBytes += bytes;
-    this.heldBytes += bytes;
-    this.budget.take(bytes);
-    return answer;
-  }
-
-  private use(spentMs: number): void {
-    if (spentMs === 0) return;
-    if (this.usedMs === 0) this.clock.nextTurn(() => this.usedMs = 0);
-    this.usedMs += spentMs;
-  }
-
-  private get isTurnOver(): boolean {
-    return this.usedMs >= STRETCH_MS || this.budget.isSpent;
+      this.budget.take(bytes, nowMs - beforeMs);
+    } while (outcomes.length < questions.length && !this.budget.isSpent);
   }
 }
 

@@ -5,7 +5,7 @@
  */
 
 import { Chores } from "../../base/chores.ts";
-import { sleep, type Timer } from "../../base/clock.ts";
+import { sleep, STRETCH_MS, type Timer } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import { every } from "../../base/periodic.ts";
@@ -36,8 +36,6 @@ const PARTITIONS_A_LOOK = 1_000;
 const RECONCILE_ALL_MS = 5_000;
 /** The same after a time that found nothing to do. */
 const RECONCILE_SETTLED_MS = 15_000;
-/** Creating and opening replicas may keep the process this long at a stretch. */
-const STRETCH_MS = 10;
 /** So many new replicas take part at a time: to name them writes a file, however many there are. */
 const ADMITTED_TOGETHER = 64;
 /** A timer that fires so much too late shows that the process has enough to do. */

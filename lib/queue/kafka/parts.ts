@@ -4,13 +4,11 @@
  * would keep the broker from all other work.
  */
 
-import { type Clock, giveWay } from "../../base/clock.ts";
+import { type Clock, giveWay, STRETCH_MS } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 
 const AT_ONCE = 64;
-/** Other work must not wait for longer than this for a client's requests. */
-const STRETCH_MS = 10;
 
 type TurnClock = Pick<Clock, "monotonicMs" | "nextTurn">;
 
