@@ -1,23 +1,27 @@
 /**
  * The accepting side of a handshake. It proves itself only to a side that has done so, and
  * whatever it says afterwards, refusals included, is signed.
+ *
+ * Clients of the first release exchange one frame each way, `[magic, 1, cluster, replica, name, role,
+ * starts, token, wanted replica]` and `[magic, 1, error, cluster, replica, name, starts]`. They send
+ * the cluster's token as it is. Servers of that release are refused.
  */
 
-import { errorToWire, TrilogError } from "../../base/errors.ts";
+import { errorToWire, type TrilogError } from "../../base/errors.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { isValidName } from "../../base/limits.ts";
 import { pack, type Packable } from "../../base/msgpack.ts";
 import { isPresent, type Principal, type Verifier } from "./credentials.ts";
-import { firstAnswer, judgeFirstHello, readFirstHello } from "./first_clients.ts";
 import {
   badHandshake,
-  checkCluster,
+  checkSides,
   type ConnectionRole,
   type HandshakePolicy,
   isIdentityOrNull,
   levelIn,
   MAGIC,
   nonceOf,
+  notAdmitted,
   PROTOCOL_VERSION,
   readFields,
   readFirstFrame,
@@ -25,13 +29,11 @@ import {
   readSigned,
   type RemoteIdentity,
   signedMessage,
-  wrongReplica,
 } from "./handshake.ts";
-import { type Admission, hmac } from "./keys.ts";
+import { type Admission, clusterKeys, hmac } from "./keys.ts";
 import { equalInConstantTime, inventedChallenge, isClientProof, serverSignature } from "./scram.ts";
 
-/** Signs the answer to a side that has proved itself. */
-type Signer = (message: Uint8Array) => Uint8Array;
+const FIRST_VERSION = 1;
 
 /** What the hello asked for. */
 interface Claim {
@@ -46,7 +48,8 @@ export class AcceptHandshake {
   /** The payloads of both sides so far. */
   private readonly said: Uint8Array[] = [];
   private claim: Claim | null = null;
-  private signer: Signer | null = null;
+  /** Signs the answer to a side that has proved itself. */
+  private signer: ((message: Uint8Array) => Uint8Array) | null = null;
   /** The other side is a client of the first release. */
   private isFirst = false;
 
@@ -69,22 +72,27 @@ export class AcceptHandshake {
    * `unsupported_version`, `unauthorized`, `wrong_cluster`, `wrong_replica`, or what the policy says.
    */
   async take(payload: Uint8Array): Promise<{ challenge: Packable } | { identity: RemoteIdentity }> {
-    const first = this.claim === null ? readFirstHello(payload) : null;
-    if (first !== null) {
-      this.isFirst = true;
-      this.turnTo(first[8]);
-      return { identity: judgeFirstHello(first, this.policy, this.admission) };
-    }
-    if (this.claim === null) return { challenge: this.challenge(payload) };
-    return { identity: await this.judge(payload, this.claim) };
+    if (this.claim !== null) return { identity: await this.judge(payload, this.claim) };
+    const fields = readFields(payload);
+    const [magic, version, , , , role] = fields;
+    this.isFirst = magic === MAGIC && version === FIRST_VERSION && fields.length === 9 &&
+      role === 1;
+    return this.isFirst
+      ? { identity: this.judgeFirst(fields) }
+      : { challenge: this.challenge(payload) };
   }
 
   /** The last frame: admits the other side, or refuses it. */
   answer(refusal: TrilogError | null): Packable {
-    if (this.isFirst) return firstAnswer(this.policy, refusal);
     const error = refusal === null ? null : errorToWire(refusal);
-    if (this.claim === null) return [MAGIC, PROTOCOL_VERSION, error, "", null, 0];
     const { clusterId, replicaId, name, startCounter } = this.policy.local();
+    if (this.isFirst) {
+      // Only a client that is let in, or looks for another server, learns which one this is.
+      const isTold = refusal === null || refusal.code === "wrong_replica";
+      const identity = isTold ? [clusterId, replicaId, name, startCounter] : [null, null, "", 0];
+      return [MAGIC, FIRST_VERSION, error, ...identity];
+    }
+    if (this.claim === null) return [MAGIC, PROTOCOL_VERSION, error, "", null, 0];
     const signed = pack([error, clusterId, replicaId, name, startCounter]);
     if (this.signer !== null) {
       return [signed, this.signer(signedMessage("answer", [...this.said, signed]))];
@@ -136,15 +144,27 @@ export class AcceptHandshake {
     this.turnTo(to);
     const fields = { clusterId, replicaId, name: claim.name, startCounter, level: claim.level };
     const identity = readIdentity(fields, claim.role, principal);
-    const local = this.policy.local();
-    checkCluster(local, identity);
-    if (to !== null && to !== local.replicaId) throw wrongReplica(to, local.replicaId);
+    checkSides(this.policy.local(), identity, to);
     if (claim.role === "client") return identity;
     for (const policy of this.addressed) {
       const refusal = await policy.admitPeer(identity);
       if (refusal !== null) throw refusal;
     }
     return identity;
+  }
+
+  private judgeFirst(fields: readonly Packable[]): RemoteIdentity {
+    const [, , clusterId, replicaId, name, , startCounter, token, to] = fields;
+    this.turnTo(to);
+    if (typeof token !== "string" || !isIdentityOrNull(to)) throw badHandshake("a field is wrong");
+    const { keys, anonymous, users } = this.admission;
+    const hasToken = token !== "" && equalInConstantTime(clusterKeys(token).client, keys.client);
+    const isOpen = anonymous && users.ready && !users.required;
+    if (!hasToken && !isOpen) throw unauthorized("its token is not ours");
+    const unread = { clusterId, replicaId, name, startCounter, level: 1 };
+    const client = readIdentity(unread, "client", { kind: hasToken ? "client" : "anonymous" });
+    checkSides(this.policy.local(), client, to);
+    return { ...client, isOfFirstRelease: true };
   }
 
   /** What the proof shows; throws `unauthorized`. */
@@ -178,10 +198,9 @@ export class AcceptHandshake {
 
 /** A server that has just joined or is cut off: the client may be welcome later, or elsewhere. */
 function unready(): TrilogError {
-  const state = "this server has not heard yet which users there are";
-  return new TrilogError("unavailable", `Cannot admit connection: ${state}`);
+  return notAdmitted("unavailable", "this server has not heard yet which users there are");
 }
 
 function unauthorized(state: string): TrilogError {
-  return new TrilogError("unauthorized", `Cannot admit connection: ${state}`);
+  return notAdmitted("unauthorized", state);
 }

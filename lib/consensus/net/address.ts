@@ -15,10 +15,8 @@ export function parseAddress(text: string): Address {
   const match = FORM.exec(text);
   const port = Number(match?.[3]);
   if (match === null || port > 65_535) {
-    throw new TrilogError(
-      "invalid_argument",
-      `Cannot use address ${JSON.stringify(text)}: it is not HOST:PORT`,
-    );
+    const message = `Cannot use address ${JSON.stringify(text)}: it is not HOST:PORT`;
+    throw new TrilogError("invalid_argument", message);
   }
   return { hostname: match[1] ?? match[2], port };
 }

@@ -7,7 +7,7 @@
  *     [2, id, error|null, result]          its answer, in any order
  *     [3, id]                              the caller no longer waits; there will be no answer
  *     [4, error]                           the last frame of a side that closes the connection
- *     [5] and [6]                          ping and pong on connections between peers
+ *     [5] and [6]                          ping by the peer that dialled, and pong
  */
 
 import { errorToWire, TrilogError } from "../../base/errors.ts";
@@ -15,19 +15,12 @@ import type { Packable } from "../../base/msgpack.ts";
 import type { ReplicaId } from "../raft/types.ts";
 
 export const Channel = {
-  /** A {@link PeerFrame}, between replicas. */
   peer: 0,
-  /** `[1, id, method, deadlineMs, params]`: a call. */
   request: 1,
-  /** `[2, id, error or null, result]`: its answer. */
   response: 2,
-  /** `[3, id]`: the caller no longer waits. */
   cancel: 3,
-  /** `[4, error]`: the last frame of a side that closes the connection. */
   farewell: 4,
-  /** `[5]`: a ping, which peers send on the connections they dialled. */
   ping: 5,
-  /** `[6]`: its answer. */
   pong: 6,
 } as const;
 

@@ -6,7 +6,7 @@
  * exceed its limit by a sixteenth; then the clients that hold most are dropped.
  */
 
-import { TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 
 /** A connection of a client, of whatever protocol. */
@@ -47,7 +47,7 @@ export class Clients {
   /** Where all places are taken, another client {@link makeRoom makes room}; throws `overloaded`. */
   add(client: Client): void {
     if (this.all.size >= this.maxClients && !this.makeRoom(client.network)) {
-      throw overloaded("too many clients are connected");
+      throw endReason("overloaded", "too many clients are connected");
     }
     this.all.add(client);
   }
@@ -62,7 +62,7 @@ export class Clients {
     if (candidates.length === 0) return false;
     const oldest = candidates.reduce((a, b) => a.heardAt <= b.heardAt ? a : b);
     this.all.delete(oldest);
-    oldest.drop(overloaded("other connections need its place"));
+    oldest.drop(endReason("overloaded", "other connections need its place"));
     return true;
   }
 
@@ -91,11 +91,12 @@ export class Clients {
       held -= bytes;
       // Its handler may take a while to end: meanwhile others must not go for what it holds.
       this.all.delete(client);
-      client.drop(overloaded("clients hold too much memory, and this one the most"));
+      client.drop(endReason("overloaded", "clients hold too much memory, and this one the most"));
     }
   }
 }
 
-function overloaded(state: string): TrilogError {
-  return new TrilogError("overloaded", `Cannot keep connection: ${state}`);
+/** Why this side ends a connection. */
+export function endReason(code: ErrorCode, state: string): TrilogError {
+  return new TrilogError(code, `Cannot keep connection: ${state}`);
 }

@@ -15,7 +15,8 @@
  */
 
 import { InvariantError } from "../../base/assert.ts";
-import { type Clock, giveWay, type Timer } from "../../base/clock.ts";
+import { releaseBuffer } from "../../base/buffer_pool.ts";
+import { type Clock, giveWay, STRETCH_MS, type Timer } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
@@ -31,9 +32,7 @@ const LARGEST_CHUNK_BYTES = 256 * 1024;
 /** Less room than this part of a chunk is not read into: a new chunk is taken instead. */
 const CHUNK_REST_DIVISOR = 4;
 
-/** Frames of one connection are taken for so long at a stretch: other work must not wait for longer. */
-const STRETCH_MS = 10;
-/** How often the time is looked at meanwhile, in frames. */
+/** While frames are taken at a stretch, the clock is read after each so many. */
 const LOOK_EVERY = 8;
 
 /** How long a closed connection may take to read its farewell. */
@@ -72,26 +71,32 @@ export interface ConnectionOptions {
   readonly recognised?: () => void;
 }
 
-/** Starts with the limits of the handshake; {@link Connection.admit} raises them. */
+/** Starts with the limits of the handshake; `admit` raises them. Others only read its fields. */
 export class Connection {
+  /** Why the connection ended, or null while it is open. */
+  closeReason: TrilogError | null = null;
+  /** Bytes of all frames ever sent: the position in the stream where the next one begins. */
+  sentPosition = 0;
+  /** Position up to which bytes were, or still will be, given to the socket: they may arrive. */
+  handedOverPosition = 0;
+  /** Bytes into which the socket is read; a frame handed out may keep more of them. */
+  chunkBytes = SMALLEST_CHUNK_BYTES;
   private readonly encoder = new FrameEncoder(limits.handshakeFrameBytes);
   private readonly decoder: FrameDecoder;
   private sink: FrameSink;
   /** The first bytes have shown that the other side speaks our protocol, or were not awaited. */
   private recognised: boolean;
-  private reason: TrilogError | null = null;
   private socketClosed = false;
   private writeClosed = false;
-  /** Bytes into which the socket is read; a frame handed out may keep more of them. */
-  chunkBytes = SMALLEST_CHUNK_BYTES;
   private lingering: Timer | null = null;
   private flushScheduled = false;
   private writing = false;
   private writingBytes = 0;
-  private appended = 0;
-  private handedOver = 0;
   private readonly gone = deferred<void>();
-  private waiters: { readonly belowBytes: number; readonly resolve: () => void }[] = [];
+  /** Resolves when the socket itself is closed, after the last bytes. */
+  readonly ended = this.gone.promise;
+  /** Callers of {@link drained}, with their bounds. */
+  private readonly waiters = new Map<() => void, number>();
 
   constructor(private readonly options: ConnectionOptions) {
     this.sink = options.sink;
@@ -116,16 +121,6 @@ export class Connection {
     return this.options.socket.remote;
   }
 
-  /** Why the connection ended, or null while it is open. */
-  get closeReason(): TrilogError | null {
-    return this.reason;
-  }
-
-  /** Resolves when the socket itself is closed, after the last bytes. */
-  get ended(): Promise<void> {
-    return this.gone.promise;
-  }
-
   /** Bytes sent and not yet taken by the socket. */
   get queuedBytes(): number {
     return this.encoder.bytes + this.writingBytes;
@@ -136,27 +131,17 @@ export class Connection {
     return this.queuedBytes + this.decoder.heldBytes;
   }
 
-  /** Bytes of all frames ever sent: the position in the stream where the next one begins. */
-  get sentPosition(): number {
-    return this.appended;
-  }
-
-  /** Position up to which bytes were, or still will be, given to the socket: they may arrive. */
-  get handedOverPosition(): number {
-    return this.handedOver;
-  }
-
   /**
    * Queues one frame. False: the connection has ended, or its queue would exceed `queueBytes`,
    * and nothing was queued. Throws `frame_too_large`.
    */
   send(frame: Packable, queueBytes: number = limits.connectionQueueBytes): boolean {
-    if (this.reason !== null) return false;
+    if (this.closeReason !== null) return false;
     const room = queueBytes - this.writingBytes;
     if (this.encoder.bytes >= room) return false;
     const bytes = this.encoder.append(frame, room);
     if (bytes === 0) return false;
-    this.appended += bytes;
+    this.sentPosition += bytes;
     this.options.counters.framesOut += 1;
     this.options.grown?.(bytes);
     this.scheduleFlush();
@@ -165,8 +150,8 @@ export class Connection {
 
   /** Resolves when fewer than `belowBytes` are queued, or the connection has ended. */
   drained(belowBytes: number): Promise<void> {
-    if (this.reason !== null || this.queuedBytes < belowBytes) return Promise.resolve();
-    return new Promise((resolve) => this.waiters.push({ belowBytes, resolve }));
+    if (this.closeReason !== null || this.queuedBytes < belowBytes) return Promise.resolve();
+    return new Promise((resolve) => this.waiters.set(resolve, belowBytes));
   }
 
   /**
@@ -174,10 +159,10 @@ export class Connection {
    * has not shown what it speaks gets no word: a client of another protocol would take it for its answer.
    */
   close(reason: TrilogError): void {
-    if (this.reason !== null) return;
+    if (this.closeReason !== null) return;
     if (!this.recognised) return this.abort(reason);
     this.sayFarewell(reason);
-    this.handedOver = this.appended;
+    this.handedOverPosition = this.sentPosition;
     this.lingering = this.options.clock.after(LINGER_MS, () => this.closeSocket());
     this.end(reason);
     if (!this.writing) void this.flush();
@@ -194,9 +179,11 @@ export class Connection {
     this.options.socket.unref();
   }
 
-  private get largestChunkBytes(): number {
-    const bytes = this.options.largestChunkBytes?.() ?? Infinity;
-    return Math.max(SMALLEST_CHUNK_BYTES, Math.floor(bytes));
+  /** The size of the next chunk: larger after one that a read filled. */
+  private nextChunkBytes(chunkBytes: number, isFull: boolean): number {
+    const allowed = Math.floor(this.options.largestChunkBytes?.() ?? Infinity);
+    const wanted = Math.min(isFull ? chunkBytes * 4 : chunkBytes, LARGEST_CHUNK_BYTES);
+    return Math.min(wanted, Math.max(SMALLEST_CHUNK_BYTES, allowed));
   }
 
   private async readLoop(): Promise<void> {
@@ -208,7 +195,7 @@ export class Connection {
         const count = await socket.read(chunk.subarray(used));
         if (count === null) return this.abort(closed("the other side closed it"));
         // After the end, reading on only lets the farewell arrive before a reset would.
-        if (this.reason !== null) continue;
+        if (this.closeReason !== null) continue;
         counters.bytesIn += count;
         if (this.recognised) this.decoder.push(chunk.subarray(used, used + count));
         else if (!this.recognise(chunk.subarray(0, used + count))) {
@@ -220,8 +207,7 @@ export class Connection {
         used += count;
         // Frames handed out are views: the part of a chunk that was filled is never written again.
         if (chunk.length - used < chunk.length / CHUNK_REST_DIVISOR) {
-          const full = used === chunk.length;
-          const usualBytes = Math.min(nextChunkBytes(chunk.length, full), this.largestChunkBytes);
+          const usualBytes = this.nextChunkBytes(chunk.length, used === chunk.length);
           chunk = new Uint8Array(Math.max(usualBytes, this.decoder.expectedBytes));
           if (chunk.length > this.chunkBytes) this.options.grown?.(chunk.length - this.chunkBytes);
           this.chunkBytes = chunk.length;
@@ -246,7 +232,7 @@ export class Connection {
     const { socket, takeOver } = this.options;
     if (protocol === "other" && takeOver!(socket, firstBytes)) {
       this.socketClosed = true;
-      this.reason = closed("it speaks another protocol");
+      this.closeReason = closed("it speaks another protocol");
       this.gone.resolve();
       return false;
     }
@@ -257,7 +243,7 @@ export class Connection {
   private takeFrames(): void | Promise<void> {
     const { clock, counters } = this.options;
     const endMs = clock.monotonicMs() + STRETCH_MS;
-    for (let taken = 1; this.reason === null; taken += 1) {
+    for (let taken = 1; this.closeReason === null; taken += 1) {
       const payload = this.decoder.next();
       if (payload === null) return;
       counters.framesIn += 1;
@@ -281,7 +267,7 @@ export class Connection {
     this.writing = true;
     try {
       while (this.encoder.bytes > 0 && !this.socketClosed) await this.writeOnce();
-      if (this.reason !== null) await this.closeWrite();
+      if (this.closeReason !== null) await this.closeWrite();
     } catch (thrown) {
       this.fail(thrown);
     }
@@ -297,16 +283,16 @@ export class Connection {
   private async writeOnce(): Promise<void> {
     const { socket, counters } = this.options;
     const bytes = this.encoder.take();
-    this.handedOver = this.appended;
+    this.handedOverPosition = this.sentPosition;
     this.writingBytes = bytes.length;
     while (this.writingBytes > 0) {
       counters.writes += 1;
       const count = await socket.write(bytes.subarray(bytes.length - this.writingBytes));
       counters.bytesOut += count;
       this.writingBytes -= count;
-      if (this.waiters.length > 0) this.wakeWaiters();
+      if (this.waiters.size > 0) this.wakeWaiters();
     }
-    this.encoder.recycle(bytes);
+    releaseBuffer(bytes);
   }
 
   /** One that is too long for a frame is left out: nothing may keep a connection from closing. */
@@ -321,11 +307,11 @@ export class Connection {
   }
 
   private wakeWaiters(): void {
-    const queued = this.queuedBytes;
-    const ready = (belowBytes: number) => this.reason !== null || queued < belowBytes;
-    const woken = this.waiters.filter((waiter) => ready(waiter.belowBytes));
-    this.waiters = this.waiters.filter((waiter) => !ready(waiter.belowBytes));
-    for (const waiter of woken) waiter.resolve();
+    for (const [resolve, belowBytes] of this.waiters) {
+      if (this.closeReason === null && this.queuedBytes >= belowBytes) continue;
+      this.waiters.delete(resolve);
+      resolve();
+    }
   }
 
   /**
@@ -339,8 +325,8 @@ export class Connection {
   }
 
   private end(reason: TrilogError): void {
-    if (this.reason !== null) return;
-    this.reason = reason;
+    if (this.closeReason !== null) return;
+    this.closeReason = reason;
     this.wakeWaiters();
     this.sink.closed(reason);
   }
@@ -354,11 +340,6 @@ export class Connection {
   }
 }
 
-function closed(state: string, cause?: unknown): TrilogError {
+export function closed(state: string, cause?: unknown): TrilogError {
   return new TrilogError("connection_closed", `Cannot use connection: ${state}`, { cause });
-}
-
-/** A chunk that one read filled makes the next one larger. */
-function nextChunkBytes(chunkBytes: number, full: boolean): number {
-  return Math.min(full ? chunkBytes * 4 : chunkBytes, LARGEST_CHUNK_BYTES);
 }

@@ -21,13 +21,11 @@ export interface Answer {
   readonly refusedByPeer: boolean;
 }
 
-/** Judges whether the other side's signature of a message is right. */
-type Check = (message: Uint8Array, proof: Uint8Array) => boolean;
-
 export class DialHandshake {
   readonly role: handshake.ConnectionRole;
   private readonly said: Uint8Array[] = [];
-  private check: Check | null = null;
+  /** Whether the other side's signature of a message is right. */
+  private check: (message: Uint8Array, proof: Uint8Array) => boolean = () => false;
   private proved = false;
   private refusedPassword = () => false;
   /** What the other side takes part in. */
@@ -47,14 +45,8 @@ export class DialHandshake {
     const { credential, local } = this.policy;
     const user = credential.kind === "user" ? credential.name : null;
     const role = this.role === "peer" ? 0 : 1;
-    const hello = [
-      handshake.MAGIC,
-      handshake.PROTOCOL_VERSION,
-      role,
-      handshake.nonceOf(this.policy),
-      local().name,
-      user,
-    ];
+    const nonce = handshake.nonceOf(this.policy);
+    const hello = [handshake.MAGIC, handshake.PROTOCOL_VERSION, role, nonce, local().name, user];
     this.said.push(pack(hello));
     return hello;
   }
@@ -103,7 +95,7 @@ export class DialHandshake {
     const [error, clusterId, replicaId, name, startCounter, ...rest] = handshake.readFields(signed);
     if (rest.length > 0) throw handshake.badHandshake("a field is wrong");
     const message = handshake.signedMessage("answer", [...this.said, signed]);
-    const proven = proof !== null && (this.check?.(message, proof) ?? false);
+    const proven = proof !== null && this.check(message, proof);
     if (!proven && error !== null) return this.refusedUnproven(error);
     const { credential } = this.policy;
     const needed = credential.kind !== "anonymous" &&
@@ -137,10 +129,7 @@ export class DialHandshake {
   private async refusalOf(identity: handshake.RemoteIdentity): Promise<TrilogError | null> {
     const { policy, role, to } = this;
     try {
-      handshake.checkCluster(policy.local(), identity);
-      if (to !== null && identity.replicaId !== to) {
-        throw handshake.wrongReplica(to, identity.replicaId);
-      }
+      handshake.checkSides(policy.local(), identity, to, identity);
       return role === "peer" ? await policy.admitPeer(identity) : null;
     } catch (thrown) {
       return toTrilogError(thrown);

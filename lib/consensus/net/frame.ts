@@ -18,10 +18,8 @@ const TRUSTED_FRAME_BYTES = 64 * 1024;
 const BELIEVED_TIMES = 8;
 
 function tooLarge(bytes: number, limit: number): TrilogError {
-  return new TrilogError(
-    "frame_too_large",
-    `Cannot take frame: it has ${bytes} bytes, the limit is ${limit}`,
-  );
+  const state = `it has ${bytes} bytes, the limit is ${limit}`;
+  return new TrilogError("frame_too_large", `Cannot take frame: ${state}`);
 }
 
 /** A buffer may be so many times as large as its first frames: more of them follow. */
@@ -60,17 +58,12 @@ export class FrameEncoder {
     return FRAME_HEADER_BYTES + payload.length;
   }
 
-  /** Hands out all waiting bytes; give them to {@link recycle} when they are written. */
+  /** Hands out all waiting bytes; give them to `releaseBuffer` when they are written. */
   take(): Uint8Array {
     const taken = this.buffer.subarray(0, this.used);
     this.used = 0;
     this.buffer = EMPTY_BYTES;
     return taken;
-  }
-
-  /** Takes back what `take` returned; those bytes must not be used any more. */
-  recycle(taken: Uint8Array): void {
-    releaseBuffer(taken);
   }
 
   private grow(neededBytes: number): void {
@@ -105,11 +98,6 @@ export class FrameDecoder {
   /** Bytes that are held for a frame that is not whole yet. */
   get heldBytes(): number {
     return this.partial?.length ?? this.chunk.length - this.at;
-  }
-
-  /** Whether the bytes so far end in the middle of a frame. */
-  get midFrame(): boolean {
-    return this.headerSeen > 0 || this.at < this.chunk.length;
   }
 
   /** Gives the next chunk, after `next` gave null. The decoder only reads it. */

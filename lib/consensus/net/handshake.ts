@@ -9,7 +9,7 @@
  *     error      [code, message, retryable, leader|null]
  */
 
-import { TrilogError, type WireError } from "../../base/errors.ts";
+import { type ErrorCode, TrilogError, type WireError } from "../../base/errors.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL, type Levelled } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
@@ -100,17 +100,11 @@ export function judgeByRecord(
   whyFormer: string = "it was removed, or another identity took its place",
 ): TrilogError | null {
   const who = `${peer.name} (${peer.replicaId})`;
-  if (record.superseded) {
-    return new TrilogError("superseded", `Cannot admit ${who}: ${whyFormer}`);
-  }
-  if (peer.startCounter < record.highestStartCounter) {
-    return new TrilogError(
-      "rolled_back",
-      `Cannot admit ${who}: its data directory was rolled back to start ` +
-        `${peer.startCounter}, start ${record.highestStartCounter} was seen`,
-    );
-  }
-  return null;
+  if (record.superseded) return new TrilogError("superseded", `Cannot admit ${who}: ${whyFormer}`);
+  if (peer.startCounter >= record.highestStartCounter) return null;
+  const state = `its data directory was rolled back to start ${peer.startCounter}, ` +
+    `start ${record.highestStartCounter} was seen`;
+  return new TrilogError("rolled_back", `Cannot admit ${who}: ${state}`);
 }
 
 /** The fields of either side's first frame; throws `bad_handshake` or `unsupported_version`. */
@@ -118,20 +112,15 @@ export function readFirstFrame(payload: Uint8Array, fieldCount: number): readonl
   const fields = readFields(payload);
   if (fields[0] !== MAGIC) throw badHandshake("the magic is wrong");
   if (fields[1] !== PROTOCOL_VERSION) {
-    throw new TrilogError(
-      "unsupported_version",
-      `Cannot admit connection: this side speaks protocol version ${PROTOCOL_VERSION} only`,
-    );
+    const state = `this side speaks protocol version ${PROTOCOL_VERSION} only`;
+    throw notAdmitted("unsupported_version", state);
   }
   if (fields.length !== fieldCount) throw badHandshake("fields are missing or left over");
   return fields;
 }
 
 /** A frame of the handshake that is `[signed part, proof or null]`. */
-export function readSigned(payload: Uint8Array): {
-  readonly signed: Uint8Array;
-  readonly proof: Uint8Array | null;
-} {
+export function readSigned(payload: Uint8Array): { signed: Uint8Array; proof: Uint8Array | null } {
   const [signed, proof, ...rest] = readFields(payload);
   const right = signed instanceof Uint8Array && rest.length === 0 &&
     (proof === null || proof instanceof Uint8Array);
@@ -216,23 +205,30 @@ export function readWireError(value: Packable): WireError {
   return [code, message, retryable, leader];
 }
 
-/** Throws `wrong_cluster` where both sides belong to clusters, and to different ones. */
-export function checkCluster(local: LocalIdentity, peer: RemoteIdentity): void {
-  if (local.clusterId === null || peer.clusterId === null) return;
-  if (local.clusterId === peer.clusterId) return;
-  throw new TrilogError(
-    "wrong_cluster",
-    `Cannot connect ${peer.name} and ${local.name}: they belong to different clusters`,
-  );
+/**
+ * Throws `wrong_cluster` where both sides belong to clusters, and to different ones; `wrong_replica`
+ * where the `acceptor`, which is one of the two, is not the `wanted` replica.
+ */
+export function checkSides(
+  local: LocalIdentity,
+  peer: RemoteIdentity,
+  wanted: ReplicaId | null,
+  acceptor: LocalIdentity = local,
+): void {
+  if (local.clusterId !== null && peer.clusterId !== null && local.clusterId !== peer.clusterId) {
+    const message =
+      `Cannot connect ${peer.name} and ${local.name}: they belong to different clusters`;
+    throw new TrilogError("wrong_cluster", message);
+  }
+  if (wanted === null || wanted === acceptor.replicaId) return;
+  const state = `${acceptor.replicaId ?? "no server"} answers at its address`;
+  throw new TrilogError("wrong_replica", `Cannot connect to replica ${wanted}: ${state}`);
 }
 
-export function wrongReplica(wanted: ReplicaId, found: ReplicaId | null): TrilogError {
-  return new TrilogError(
-    "wrong_replica",
-    `Cannot connect to replica ${wanted}: ${found ?? "no server"} answers at its address`,
-  );
+export function notAdmitted(code: ErrorCode, state: string): TrilogError {
+  return new TrilogError(code, `Cannot admit connection: ${state}`);
 }
 
 export function badHandshake(state: string): TrilogError {
-  return new TrilogError("bad_handshake", `Cannot admit connection: ${state}`);
+  return notAdmitted("bad_handshake", state);
 }

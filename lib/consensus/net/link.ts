@@ -48,7 +48,7 @@ const MOST_ATTEMPTS = 3;
 
 export abstract class Link<Options extends LinkOptions = LinkOptions> {
   /** Null until a handshake was right, and after the connection's end. */
-  protected connection: Connection | null = null;
+  connection: Connection | null = null;
   /** Between attempts to reach an address that does not answer. */
   protected readonly pauses: Backoff;
   private underWay: Dial | null = null;

@@ -14,11 +14,11 @@ import { PacedLog } from "../../base/paced_log.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { AcceptHandshake } from "./accept_handshake.ts";
 import { asFrame, asText, Channel, checkFrame, farewellFrame, malformedFrame } from "./channels.ts";
-import { type Client, Clients } from "./clients.ts";
+import { type Client, Clients, endReason } from "./clients.ts";
 import { Connection, type FrameSink } from "./connection.ts";
 import type { NetCounters } from "./counters.ts";
 import { ProvenLogin } from "./credentials.ts";
-import type { HandshakePolicy, RemoteIdentity } from "./handshake.ts";
+import { badHandshake, type HandshakePolicy, type RemoteIdentity } from "./handshake.ts";
 import { type Admission, clientTokenOf } from "./keys.ts";
 import { networkAt } from "./login_attempts.ts";
 import {
@@ -77,7 +77,7 @@ export class Mux {
   private readonly notices: PacedLog;
   private readonly foreignContext: ForeignContext;
   readonly clients: Clients;
-  readonly maxConnections: number;
+  private readonly maxConnections: number;
 
   constructor(readonly options: MuxOptions) {
     this.maxConnections = options.maxConnections ?? limits.connections;
@@ -87,6 +87,7 @@ export class Mux {
     const { clock, admission: { keys, users, anonymous, attempts } } = options;
     this.foreignContext = {
       clock,
+      clients: this.clients,
       access: {
         users,
         attempts,
@@ -100,8 +101,6 @@ export class Mux {
         this.unadmitted.delete(connection);
         this.foreign.add(connection);
       },
-      now: () => this.clients.now,
-      grown: (bytes) => this.clients.grown(bytes),
       left: (connection, failure) => this.foreignEnded(connection, failure),
     };
   }
@@ -150,7 +149,7 @@ export class Mux {
     const { clock, rpc } = this.options;
     const until = clock.monotonicMs() + graceMs;
     while (rpc.running > 0 && clock.monotonicMs() < until) await sleep(clock, 5);
-    const reason = new TrilogError("shutting_down", "Cannot keep connection: the node stops");
+    const reason = endReason("shutting_down", "the node stops");
     const open = [...this.unadmitted, ...this.admitted.keys(), ...this.foreign];
     for (const connection of open) connection.close(reason);
     await Promise.all(open.map((connection) => connection.ended));
@@ -195,10 +194,7 @@ export class Mux {
     const residents = [this.options, ...this.guests];
     const [policy, ...others] = residents.map((resident) => resident.policy);
     const handshake = new AcceptHandshake(policy, admission, socket.remote, others);
-    const late = () =>
-      connection.close(
-        new TrilogError("bad_handshake", "Cannot admit connection: it took too long"),
-      );
+    const late = () => connection.close(badHandshake("it took too long"));
     let timer = clock.after(limits.strangerMs, late);
     const sink: FrameSink = {
       frame: async (payload) => {
@@ -235,11 +231,7 @@ export class Mux {
   }
 
   /** Hands a socket to the handler of its protocol; false where there is none. */
-  private takeOver(
-    connection: Connection,
-    socket: Socket,
-    firstBytes: Uint8Array,
-  ): boolean {
+  private takeOver(connection: Connection, socket: Socket, firstBytes: Uint8Array): boolean {
     const protocol = this.otherProtocols.find((protocol) => protocol.accepts(firstBytes));
     if (protocol === undefined) {
       if (isTls(firstBytes)) this.notices.write("refused TLS: there is no --tls-cert", () => ({}));
@@ -258,7 +250,7 @@ export class Mux {
       for (const oldest of connections) {
         // The handler of another protocol may take a while to end.
         connections.delete(oldest);
-        oldest.abort(overloaded("newer connections need its place"));
+        oldest.abort(endReason("overloaded", "newer connections need its place"));
         return true;
       }
     }
@@ -266,6 +258,7 @@ export class Mux {
   }
 
   private linger(connection: Connection): void {
+    this.options.counters.connections -= 1;
     this.lingering.add(connection);
     void connection.ended.then(() => this.lingering.delete(connection));
   }
@@ -290,8 +283,7 @@ export class Mux {
 
   /** A later start of a process proves that all connections of its earlier ones are dead. */
   private dropEarlierStarts(latest: RemoteIdentity): void {
-    const state = "its process was started again";
-    const reason = new TrilogError("connection_closed", `Cannot keep connection: ${state}`);
+    const reason = endReason("connection_closed", "its process was started again");
     for (const [connection, { role, replicaId, startCounter }] of [...this.admitted]) {
       const earlier = role === "peer" && replicaId === latest.replicaId &&
         startCounter < latest.startCounter;
@@ -303,7 +295,6 @@ export class Mux {
     const { counters, logger } = this.options;
     this.unadmitted.delete(connection);
     this.linger(connection);
-    counters.connections -= 1;
     counters.refused += 1;
     logger.debug("connection refused", { code: reason.code, reason: reason.message });
     if (NO_TLS.test(reason.message)) {
@@ -321,17 +312,14 @@ export class Mux {
     }
     if (failure === null) return;
     const reason = failure instanceof Error ? failure.message : String(failure);
-    logger.debug("connection of another protocol ended", {
-      from: connection.socket.remote,
-      reason,
-    });
+    const from = connection.socket.remote;
+    logger.debug("connection of another protocol ended", { from, reason });
   }
 
   admittedEnded(connection: Connection, identity: RemoteIdentity, reason: TrilogError): void {
     const { counters, logger } = this.options;
     this.admitted.delete(connection);
     this.linger(connection);
-    counters.connections -= 1;
     if (reason.code === "malformed" || reason.code === "frame_too_large") {
       counters.malformed += 1;
       logger.warn("connection closed", { name: identity.name, reason: reason.message });
@@ -347,6 +335,7 @@ export class Mux {
 /** A connection after its handshake: sends each frame where its channel says. */
 class Router implements FrameSink, Client {
   readonly network: string;
+  readonly farewell = farewellFrame;
   heardAt: number;
   private readonly session: RpcSession;
   private readonly login: ProvenLogin;
@@ -390,7 +379,9 @@ class Router implements FrameSink, Client {
         this.peerFrame(frame);
         break;
       case Channel.request:
-        if (!this.login.isValid) throw loginEnded();
+        if (!this.login.isValid) {
+          throw endReason("unauthorized", "the client has to log in again, its user has changed");
+        }
         this.session.request(frame);
         break;
       case Channel.cancel:
@@ -409,10 +400,6 @@ class Router implements FrameSink, Client {
     }
   }
 
-  farewell(reason: TrilogError): Packable {
-    return farewellFrame(reason);
-  }
-
   closed(reason: TrilogError): void {
     this.silence?.cancel();
     this.session.closed(reason);
@@ -429,9 +416,7 @@ class Router implements FrameSink, Client {
     this.connection.send([Channel.pong]);
     this.silence?.cancel();
     this.silence = this.mux.options.clock.after(PEER_SILENCE_MS, () => {
-      const state = "the peer is silent";
-      const reason = new TrilogError("connection_closed", `Cannot keep connection: ${state}`);
-      this.connection.abort(reason);
+      this.connection.abort(endReason("connection_closed", "the peer is silent"));
     });
   }
 
@@ -443,14 +428,13 @@ class Router implements FrameSink, Client {
   private peerFrame(frame: readonly Packable[]): void {
     const [, group, from, body] = checkFrame(frame, 4);
     const [{ policy, peers }] = this.addressed;
-    const { counters } = this.mux.options;
     const { role, replicaId, clusterId } = this.identity;
     const local = policy.local();
     // A process calls itself now and then; its replicas have nothing to say to each other.
     const right = role === "peer" && from === replicaId && from !== local.replicaId &&
       clusterId !== null && clusterId === local.clusterId;
     if (right) this.deliver(peers, replicaId!, asText(group), body);
-    else counters.misaddressed += 1;
+    else this.mux.options.counters.misaddressed += 1;
   }
 
   /** A body that its taker stumbles over costs the connection, and never goes unnoticed. */
@@ -464,13 +448,4 @@ class Router implements FrameSink, Client {
       throw malformedFrame("its body cannot be handled");
     }
   }
-}
-
-function loginEnded(): TrilogError {
-  const state = "the client has to log in again, its user has changed";
-  return new TrilogError("unauthorized", `Cannot keep connection: ${state}`);
-}
-
-function overloaded(state: string): TrilogError {
-  return new TrilogError("overloaded", `Cannot keep connection: ${state}`);
 }

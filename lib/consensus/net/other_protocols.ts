@@ -13,11 +13,11 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import type { Client } from "./clients.ts";
+import type { Client, Clients } from "./clients.ts";
 import type { Principal, UserDirectory } from "./credentials.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
 import { type LoginAttempts, networkAt } from "./login_attempts.ts";
-import type { Socket } from "./socket.ts";
+import { type Socket, wrappedSocket } from "./socket.ts";
 
 /** Bytes that decide which protocol a connection speaks. */
 const FIRST_BYTES = 5;
@@ -91,10 +91,7 @@ export interface OtherProtocol {
 export interface ForeignContext {
   readonly clock: Clock;
   readonly access: ClientAccess;
-  /** {@link Clients.now}. */
-  now(): number;
-  /** {@link Clients.grown}. */
-  grown(bytes: number): void;
+  readonly clients: Clients;
   /** Throws `overloaded`. */
   admitted(connection: ForeignConnection): void;
   left(connection: ForeignConnection, failure: unknown): void;
@@ -109,31 +106,23 @@ export class ForeignConnection implements OtherConnection, Client {
   private idleJudge = (): boolean => this.isRead;
   heldBytes = 0;
   readonly socket: Socket;
+  readonly access: ClientAccess;
   private readonly timer: Timer;
   private readonly gone = deferred<void>();
+  /** Resolves when its handler is done with it. */
+  readonly ended = this.gone.promise;
   private readonly closing = new AbortController();
+  readonly signal = this.closing.signal;
 
   constructor(
     socket: Socket,
     readonly firstBytes: Uint8Array,
     private readonly context: ForeignContext,
   ) {
-    this.socket = this.watched(socket);
+    this.socket = wrappedSocket(socket, { read: (into) => this.read(socket, into) });
+    this.access = context.access;
     this.network = networkAt(socket.remote);
     this.timer = context.clock.after(limits.strangerMs, () => this.abort());
-  }
-
-  get access(): ClientAccess {
-    return this.context.access;
-  }
-
-  get signal(): AbortSignal {
-    return this.closing.signal;
-  }
-
-  /** Resolves when its handler is done with it. */
-  get ended(): Promise<void> {
-    return this.gone.promise;
   }
 
   admit(principal: Principal): void {
@@ -156,7 +145,7 @@ export class ForeignConnection implements OtherConnection, Client {
   hold(bytes: number): void {
     const grown = bytes - this.heldBytes;
     this.heldBytes = bytes;
-    if (grown > 0) this.context.grown(grown);
+    if (grown > 0) this.context.clients.grown(grown);
   }
 
   /** Runs the handler until it is done. */
@@ -176,25 +165,15 @@ export class ForeignConnection implements OtherConnection, Client {
     this.abort();
   }
 
-  /** The same socket; its reads show when the other side was heard. */
-  private watched(socket: Socket): Socket {
-    return {
-      remote: socket.remote,
-      encrypted: socket.encrypted,
-      read: async (into) => {
-        this.heardAt = this.context.now();
-        this.isRead = true;
-        try {
-          return await socket.read(into);
-        } finally {
-          this.isRead = false;
-        }
-      },
-      write: (bytes) => socket.write(bytes),
-      closeWrite: () => socket.closeWrite(),
-      close: () => socket.close(),
-      unref: () => socket.unref(),
-    };
+  /** Reads show when the other side was heard. */
+  private async read(socket: Socket, into: Uint8Array): Promise<number | null> {
+    this.heardAt = this.context.clients.now;
+    this.isRead = true;
+    try {
+      return await socket.read(into);
+    } finally {
+      this.isRead = false;
+    }
   }
 
   /** Closes the socket: the handler's reads and writes fail. */

@@ -11,14 +11,15 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Timer } from "../../base/clock.ts";
-import { TrilogError } from "../../base/errors.ts";
+import type { TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
+import { every } from "../../base/periodic.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { Channel, malformedFrame, type PeerFrame } from "./channels.ts";
-import type { Connection } from "./connection.ts";
+import { endReason } from "./clients.ts";
+import { closed, type Connection } from "./connection.ts";
 import { Link, type LinkOptions, type Refuser } from "./link.ts";
-import { LinkProbe } from "./link_probe.ts";
 import type { PeerHandler, PeerTransport } from "./transport.ts";
 
 export interface PeersOptions extends LinkOptions {
@@ -33,6 +34,10 @@ export interface PeersOptions extends LinkOptions {
 const DIAL_MS = 2_000;
 /** A connection that ended sooner is redialled after a pause, lest two sides spin. */
 const STABLE_MS = 1_000;
+/** Milliseconds between two pings. */
+export const PROBE_INTERVAL_MS = 1_000;
+/** Pings without an answer, one after the other, after which the connection is given up. */
+const MAX_UNANSWERED = 3;
 
 export class TcpPeers implements PeerTransport {
   readonly self: ReplicaId;
@@ -69,7 +74,7 @@ export class TcpPeers implements PeerTransport {
 
   forget(peer: ReplicaId): void {
     const link = this.links.get(peer);
-    link?.close();
+    link?.drop("the peer is no longer wanted");
     this.links.delete(peer);
     if (link !== undefined && link.inbound > 0) this.countInbound(peer, link.inbound);
   }
@@ -84,12 +89,12 @@ export class TcpPeers implements PeerTransport {
   }
 
   queuedBytes(to: ReplicaId): number {
-    return this.links.get(to)?.queuedBytes ?? 0;
+    return this.links.get(to)?.connection?.queuedBytes ?? 0;
   }
 
   /** Whether frames to a peer leave now. */
   isConnected(peer: ReplicaId): boolean {
-    return this.links.get(peer)?.isConnected ?? false;
+    return Boolean(this.links.get(peer)?.connection);
   }
 
   /** Whether there is a connection to a peer or from it; without one its process has likely ended. */
@@ -143,7 +148,9 @@ class PeerLink extends Link<PeersOptions> {
   private connectedTo: string | null = null;
   private connectedAt = 0;
   private pause: Timer | null = null;
-  private probe: LinkProbe | null = null;
+  private probe: Timer | null = null;
+  /** Pings are counted, not the time: a process that was itself stopped must not blame the others. */
+  private unanswered = 0;
   /** There was a connection since the peer was last reported as unreachable. */
   private wasConnected = false;
 
@@ -153,14 +160,6 @@ class PeerLink extends Link<PeersOptions> {
     private readonly handler: () => PeerHandler | null,
   ) {
     super(options, peer, DIAL_MS);
-  }
-
-  get isConnected(): boolean {
-    return this.connection !== null;
-  }
-
-  get queuedBytes(): number {
-    return this.connection?.queuedBytes ?? 0;
   }
 
   /** `addresses`: the likeliest first. Another first one ends the present connection. */
@@ -199,13 +198,9 @@ class PeerLink extends Link<PeersOptions> {
     return this.connection.send(frame);
   }
 
-  close(): void {
-    this.drop("the peer is no longer wanted");
-  }
-
   protected opened(connection: Connection): void {
     this.connectedTo = this.dialled.address;
-    this.probe = new LinkProbe(connection, this.options.clock);
+    this.probe = this.startProbe(connection);
     this.connectedAt = this.options.clock.monotonicMs();
     this.wasConnected = true;
     this.handler()?.connected(this.peer);
@@ -225,21 +220,44 @@ class PeerLink extends Link<PeersOptions> {
 
   /** Nothing returns on a connection from here but pongs and a farewell. */
   protected take([channel]: readonly Packable[]): void {
-    if (channel === Channel.pong) this.probe?.answered();
+    if (channel === Channel.pong) this.unanswered = 0;
     else if (channel !== Channel.farewell) throw malformedFrame("peers answer on their own");
   }
 
   protected lost(): void {
-    this.probe?.stop();
+    this.probe?.cancel();
     if (this.options.clock.monotonicMs() - this.connectedAt < STABLE_MS) return this.redialLater();
     this.pauses.reset();
     this.dialNow();
   }
 
-  private drop(state: string): void {
+  /**
+   * Pings notice an end that can no longer be reached. TCP alone would go on for many minutes, and
+   * after a cut has healed it repeats the lost bytes only after pauses that grow to minutes too; a
+   * fresh dial is there at once. TCP keep-alive defaults to hours and cannot be set from Deno.
+   */
+  private startProbe(connection: Connection): Timer {
+    this.unanswered = 0;
+    // Bytes that waited, and those the socket had taken, at the last ping.
+    let last = { queued: 0, taken: 0 };
+    return every(this.options.clock, PROBE_INTERVAL_MS, () => {
+      const queued = connection.queuedBytes;
+      const taken = connection.sentPosition - queued;
+      // On a slow line a ping waits behind bulk data; a full socket that takes more is alive.
+      if (last.queued > 0 && taken > last.taken) this.unanswered = 0;
+      if (this.unanswered >= MAX_UNANSWERED) {
+        return connection.abort(closed("the other side does not answer"));
+      }
+      this.unanswered += 1;
+      last = { queued, taken };
+      connection.send([Channel.ping]);
+    });
+  }
+
+  drop(state: string): void {
     this.pause?.cancel();
-    this.probe?.stop();
-    this.hangUp(new TrilogError("connection_closed", `Cannot keep connection: ${state}`));
+    this.probe?.cancel();
+    this.hangUp(endReason("connection_closed", state));
   }
 
   private dialNow(): void {

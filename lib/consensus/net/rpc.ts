@@ -5,11 +5,12 @@
 
 import { InvariantError } from "../../base/assert.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
-import { errorToWire, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, errorToWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { asCount, asText, Channel, checkFrame, malformedFrame } from "./channels.ts";
+import { endReason } from "./clients.ts";
 import type { Connection } from "./connection.ts";
 import type { Principal } from "./credentials.ts";
 import type { RemoteIdentity } from "./handshake.ts";
@@ -38,24 +39,14 @@ export interface Call {
  */
 export type Handler = (params: Packable, call: Call) => Packable | Promise<Packable>;
 
-export interface RpcServerOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
-
 /** First words of methods that only one kind of server has. */
 const SERVER_KINDS = ["manager", "broker"];
 
 /** Which connections reach a method: those of peers only, or those of clients too. */
 export type Reach = "peers" | "clients";
 
-interface Served {
-  readonly handler: Handler;
-  readonly reach: Reach;
-}
-
 export class RpcServer {
-  private readonly methods = new Map<string, Served>();
+  private readonly methods = new Map<string, { handler: Handler; reach: Reach }>();
   /** Calls that run now, on all connections. */
   running = 0;
   /** Serves what this one does not, where two kinds of server share a port. */
@@ -63,7 +54,7 @@ export class RpcServer {
   /** Its process is ending: whatever is unavailable here now may be had of another server. */
   isStopping = false;
 
-  constructor(readonly options: RpcServerOptions) {}
+  constructor(readonly options: { readonly clock: Clock; readonly logger: Logger }) {}
 
   /**
    * Names the handler of a method; one that is there already is replaced. Callers that `reach`
@@ -114,9 +105,12 @@ export class RpcSession {
     const deadlineMs = asCount(frame[3]);
     if (this.calls.has(id)) throw malformedFrame("a call has the id of one that still runs");
     if (this.calls.size >= limits.connectionCalls) {
-      return this.fail(id, refusal("overloaded", method, "too many calls on one connection"));
+      return this.answer(id, refusal("overloaded", method, "too many calls on one connection"));
     }
-    this.run(id, frame[4], this.newCall(method, deadlineMs));
+    const { clock } = this.server.options;
+    const deadlineAt = clock.monotonicMs() + deadlineMs;
+    const call = new RunningCall(method, this.caller, this.connection, clock, deadlineAt);
+    this.run(id, frame[4], call);
   }
 
   /** Takes `[3, id]`; a call that is answered already is nothing to cancel. */
@@ -130,17 +124,10 @@ export class RpcSession {
 
   /** The connection has ended: its calls need no answers any more. */
   closed(reason: TrilogError): void {
-    const calls = [...this.calls];
-    for (const [id, call] of calls) {
+    for (const [id, call] of [...this.calls]) {
       this.finish(id);
       call.abort(reason);
     }
-  }
-
-  private newCall(method: string, deadlineMs: number): RunningCall {
-    const clock = this.server.options.clock;
-    const deadlineAt = clock.monotonicMs() + deadlineMs;
-    return new RunningCall(method, this.caller, this.connection, clock, deadlineAt);
   }
 
   private run(id: number, params: Packable, call: RunningCall): void {
@@ -189,27 +176,20 @@ export class RpcSession {
     const { isStopping, neighbour } = this.server;
     // The server's own clients give up when they are closed; those that it serves must not.
     const mayPass = error.code === "unavailable" && (isStopping || neighbour?.isStopping);
-    this.fail(
-      id,
-      mayPass ? new TrilogError(error.code, error.message, { leader: error.leader }) : error,
-    );
+    const { code, message, leader } = error;
+    this.answer(id, mayPass ? new TrilogError(code, message, { leader }) : error);
   }
 
-  private fail(id: number, error: TrilogError): void {
-    this.answer(id, error, null);
-  }
-
-  private answer(id: number, error: TrilogError | null, result: Packable): void {
+  private answer(id: number, error: TrilogError | null, result: Packable = null): void {
     const wire = error === null ? null : errorToWire(error);
     try {
       if (this.connection.send([Channel.response, id, wire, result])) return;
     } catch (thrown) {
       if (error !== null) throw thrown;
-      return this.fail(id, toTrilogError(thrown));
+      return this.answer(id, toTrilogError(thrown));
     }
     if (this.connection.closeReason !== null) return;
-    const state = "the caller does not read its answers";
-    this.connection.close(new TrilogError("overloaded", `Cannot keep connection: ${state}`));
+    this.connection.close(endReason("overloaded", "the caller does not read its answers"));
   }
 }
 
@@ -263,10 +243,6 @@ class RunningCall implements Call {
   }
 }
 
-function refusal(
-  code: "overloaded" | "unknown_method" | "unauthorized" | "cancelled" | "deadline_exceeded",
-  method: string,
-  state: string,
-): TrilogError {
+function refusal(code: ErrorCode, method: string, state: string): TrilogError {
   return new TrilogError(code, `Cannot call ${JSON.stringify(method.slice(0, 100))}: ${state}`);
 }

@@ -30,12 +30,7 @@ export interface CallOptions {
 /** What callers need of {@link RpcClient}; tests put their own in its place. */
 export interface Caller {
   /** The method's answer, or rejects with a `TrilogError` of either side. */
-  call(
-    address: string,
-    method: string,
-    params: Packable,
-    options: CallOptions,
-  ): Promise<Packable>;
+  call(address: string, method: string, params: Packable, options: CallOptions): Promise<Packable>;
 }
 
 /**
@@ -52,12 +47,7 @@ export class RpcClient implements Caller {
 
   constructor(private readonly options: LinkOptions) {}
 
-  call(
-    address: string,
-    method: string,
-    params: Packable,
-    options: CallOptions,
-  ): Promise<Packable> {
+  call(address: string, method: string, params: Packable, options: CallOptions): Promise<Packable> {
     if (this.closed) return Promise.reject(new ClientClosedError(address));
     let line = this.lines.get(address);
     if (line === undefined) {
@@ -171,9 +161,7 @@ class Line extends Link {
   }
 
   protected lost(reason: TrilogError, connection: Connection): void {
-    const text = `Cannot reach ${this.address}: ${stateOf(reason)}`;
-    const error = new TrilogError("unavailable", text, { cause: reason });
-    this.failAll(error, connection.handedOverPosition);
+    this.failAll(unavailable(this.address, stateOf(reason), reason), connection.handedOverPosition);
   }
 
   /** Calls fail with `reason`; the outcome of those that begin before position `left` is unknown. */
@@ -197,7 +185,10 @@ class Line extends Link {
       call.judge?.(this.level);
       const frame = [Channel.request, call.id, call.method, remainingMs, call.params];
       if (connection.send(frame)) call.position = position;
-      else this.refuse(call, this.queueFull());
+      else {
+        const text = `Cannot call ${this.address}: too many bytes wait for it already`;
+        this.refuse(call, new TrilogError("overloaded", text));
+      }
     } catch (thrown) {
       this.refuse(call, toTrilogError(thrown));
     }
@@ -269,19 +260,12 @@ class Line extends Link {
     return new TrilogError("deadline_exceeded", text);
   }
 
-  private queueFull(): TrilogError {
-    const text = `Cannot call ${this.address}: too many bytes wait for it already`;
-    return new TrilogError("overloaded", text);
-  }
-
   private cancelled(method: string): TrilogError {
-    return new TrilogError(
-      "cancelled",
-      `Cannot call ${method} at ${this.address}: the caller gave up`,
-    );
+    const text = `Cannot call ${method} at ${this.address}: the caller gave up`;
+    return new TrilogError("cancelled", text);
   }
 }
 
-function unavailable(address: string, state: string): TrilogError {
-  return new TrilogError("unavailable", `Cannot reach ${address}: ${state}`);
+function unavailable(address: string, state: string, cause?: unknown): TrilogError {
+  return new TrilogError("unavailable", `Cannot reach ${address}: ${state}`, { cause });
 }

@@ -63,41 +63,33 @@ export function passwordForms(password: string, iterations: number): readonly st
  */
 export class PasswordKeys {
   private readonly clientKey: Uint8Array;
-  private readonly storedKey: Uint8Array;
-  private readonly serverKey: Uint8Array;
+  /** What a server stores. */
+  readonly verifier: Verifier;
 
   constructor(
     private readonly hash: ScramHash,
     password: string,
-    private readonly salt: Uint8Array,
-    private readonly iterations: number,
+    salt: Uint8Array,
+    iterations: number,
   ) {
-    const bytes = HASH_BYTES[hash];
-    const salted = pbkdf2Sync(password, salt, iterations, bytes, NODE_NAMES[hash]);
+    const salted = pbkdf2Sync(password, salt, iterations, HASH_BYTES[hash], NODE_NAMES[hash]);
     this.clientKey = hmac(hash, salted, "Client Key");
-    this.storedKey = digest(hash, this.clientKey);
-    this.serverKey = hmac(hash, salted, "Server Key");
-  }
-
-  /** What a server stores. */
-  get verifier(): Verifier {
-    const { salt, iterations, storedKey, serverKey } = this;
-    return { salt, iterations, storedKey, serverKey };
+    this.verifier = saltedVerifier(hash, salted, salt, iterations);
   }
 
   /** Whether these keys are for that salt. */
   fit(salt: Uint8Array, iterations: number): boolean {
-    return iterations === this.iterations && equalInConstantTime(salt, this.salt);
+    return iterations === this.verifier.iterations && equalInConstantTime(salt, this.verifier.salt);
   }
 
   /** `ClientProof` over a message. */
   proof(message: Uint8Array): Uint8Array {
-    return xor(this.clientKey, hmac(this.hash, this.storedKey, message));
+    return xor(this.clientKey, hmac(this.hash, this.verifier.storedKey, message));
   }
 
   /** Whether a `ServerSignature` over a message is of a server that has the verifier. */
   isSignature(message: Uint8Array, signature: Uint8Array): boolean {
-    return equalInConstantTime(hmac(this.hash, this.serverKey, message), signature);
+    return equalInConstantTime(serverSignature(this.hash, this.verifier, message), signature);
   }
 }
 

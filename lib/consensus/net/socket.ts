@@ -17,6 +17,20 @@ export interface Socket {
   unref(): void;
 }
 
+/** A socket that does what `socket` does, but for `changes`. */
+export function wrappedSocket(socket: Socket, changes: Partial<Socket>): Socket {
+  return {
+    remote: socket.remote,
+    encrypted: socket.encrypted,
+    read: (into) => socket.read(into),
+    write: (bytes) => socket.write(bytes),
+    closeWrite: () => socket.closeWrite(),
+    close: () => socket.close(),
+    unref: () => socket.unref(),
+    ...changes,
+  };
+}
+
 export interface Listener {
   /** The address really bound: with the port that was picked for `:0`. */
   readonly address: string;

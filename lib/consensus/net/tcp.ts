@@ -17,86 +17,47 @@ export async function connectTcp(address: string, signal?: AbortSignal): Promise
   if (typeof Deno === "undefined") {
     return await (await import("./tcp_node.ts")).connectNode(where, { signal });
   }
-  return new SystemSocket(await Deno.connect({ ...where, ...(signal && { signal }) }));
+  return systemSocket(await Deno.connect({ ...where, ...(signal && { signal }) }));
 }
 
-/** A socket of the operating system. */
-export class SystemSocket implements Socket {
-  readonly remote: string;
-  readonly encrypted: boolean;
-
-  constructor(private readonly connection: Deno.TcpConn | Deno.TlsConn) {
-    this.remote = formatAddress(connection.remoteAddr as Deno.NetAddr);
-    this.encrypted = "handshake" in connection;
-    if ("setNoDelay" in connection) connection.setNoDelay(true);
-  }
-
-  read(into: Uint8Array): Promise<number | null> {
-    return this.connection.read(into);
-  }
-
-  write(bytes: Uint8Array): Promise<number> {
-    return this.connection.write(bytes);
-  }
-
-  closeWrite(): Promise<void> {
-    return this.connection.closeWrite();
-  }
-
-  close(): void {
-    this.connection.close();
-  }
-
-  unref(): void {
-    this.connection.unref();
-  }
+/** The runtime's connections have the methods of a socket. */
+export function systemSocket(connection: Deno.TcpConn | Deno.TlsConn): Socket {
+  const remote = formatAddress(connection.remoteAddr as Deno.NetAddr);
+  if ("setNoDelay" in connection) connection.setNoDelay(true);
+  return Object.assign(connection, { remote, encrypted: "handshake" in connection });
 }
 
-/** Binds `host:port`; throws `address_in_use` or `invalid_argument` where that cannot be had. */
 function listenTcp(address: string): Listener {
   const wanted = parseAddress(address);
-  const listener = bind(wanted, address);
-  const port = (listener.addr as Deno.NetAddr).port;
+  const listener = bound(address, () => Deno.listen(wanted));
   return {
-    address: formatAddress({ hostname: wanted.hostname, port }),
-    accept: async () => new SystemSocket(await listener.accept()),
+    address: formatAddress({ hostname: wanted.hostname, port: listener.addr.port }),
+    accept: async () => systemSocket(await listener.accept()),
     close: () => listener.close(),
   };
 }
 
-function bind(wanted: { hostname: string; port: number }, address: string): Deno.TcpListener {
+/** The listener that `listen` makes at `address`; throws as {@link Sockets.listen} says. */
+export function bound<T>(address: string, listen: () => T): T {
   try {
-    return Deno.listen(wanted);
+    return listen();
   } catch (thrown) {
     const taken = thrown instanceof Deno.errors.AddrInUse;
     const state = taken ? "the address is in use" : String(thrown);
-    throw new TrilogError(
-      taken ? "address_in_use" : "invalid_argument",
-      `Cannot listen on ${address}: ${state}`,
-      {
-        cause: thrown,
-      },
-    );
+    const code = taken ? "address_in_use" : "invalid_argument";
+    throw new TrilogError(code, `Cannot listen on ${address}: ${state}`, { cause: thrown });
   }
 }
 
-/**
- * Names (Deno) and codes (Node.js) of the runtime's errors for an address or connection without a
- * process behind it.
- */
-const REFUSALS: readonly unknown[] = [
-  "ConnectionRefused",
-  "ConnectionReset",
-  "BrokenPipe",
-  "ECONNREFUSED",
-  "ECONNRESET",
-  "EPIPE",
-];
+/** The runtime's errors for an address or connection without a process behind it: Deno's, Node's. */
+const REFUSAL_NAMES: readonly unknown[] = ["ConnectionRefused", "ConnectionReset", "BrokenPipe"];
+const REFUSAL_CODES: readonly unknown[] = ["ECONNREFUSED", "ECONNRESET", "EPIPE"];
 
 /** Whether a connect, read or write failed because no process is there (any more). */
 export function isRefusal(thrown: unknown): boolean {
   if (!(thrown instanceof Error)) return false;
-  return REFUSALS.includes(thrown.name) || REFUSALS.includes((thrown as { code?: unknown }).code);
+  const { name, code } = thrown as Error & { code?: unknown };
+  return REFUSAL_NAMES.includes(name) || REFUSAL_CODES.includes(code);
 }
 
 /** Names of the runtime's errors for a connection that has ended before it was accepted. */

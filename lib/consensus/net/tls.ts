@@ -6,9 +6,9 @@
 import { sleep } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/system_clock.ts";
-import { formatAddress, parseAddress } from "./address.ts";
-import type { Listener, Socket, Sockets } from "./socket.ts";
-import { SystemSocket } from "./tcp.ts";
+import { type Address, formatAddress, parseAddress } from "./address.ts";
+import { type Listener, type Socket, type Sockets, wrappedSocket } from "./socket.ts";
+import { bound, systemSocket } from "./tcp.ts";
 import type { GuardedTlsListener } from "./tls_handshakes.ts";
 
 /** A server's certificate, with those that lead to its authority, and its key: PEM texts. */
@@ -50,7 +50,7 @@ export class TlsSockets implements Sockets {
     // Counted from the start: many dials may begin before one of them is connected.
     this.unanswered += 1;
     try {
-      return new SystemSocket(await shakenHands(where, authorities, signal));
+      return systemSocket(await shakenHands(where, authorities, signal));
     } finally {
       this.unanswered -= 1;
     }
@@ -77,7 +77,7 @@ export class TlsSockets implements Sockets {
 
 /** A connection whose other side has shown a certificate for its name. */
 async function shakenHands(
-  where: { readonly hostname: string; readonly port: number },
+  where: Address,
   authorities: readonly string[] | null,
   signal?: AbortSignal,
 ): Promise<Deno.TlsConn> {
@@ -125,7 +125,7 @@ const MOST_SILENT = 512;
 
 class TlsListener implements Listener {
   readonly address: string;
-  private readonly where: { readonly hostname: string; readonly port: number };
+  private readonly where: Address;
   private listener: Deno.TlsListener | GuardedTlsListener;
   private renewing: Promise<void> | null = null;
   private silent = 0;
@@ -139,14 +139,7 @@ class TlsListener implements Listener {
     private readonly onClosed: () => void,
   ) {
     const { hostname, port } = parseAddress(wanted);
-    try {
-      this.listener = Deno.listenTls({ hostname, port, ...certificate });
-    } catch (thrown) {
-      const taken = thrown instanceof Deno.errors.AddrInUse;
-      const state = taken ? "the address is in use" : String(thrown);
-      const code = taken ? "address_in_use" : "invalid_argument";
-      throw new TrilogError(code, `Cannot listen on ${wanted}: ${state}`, { cause: thrown });
-    }
+    this.listener = bound(wanted, () => Deno.listenTls({ hostname, port, ...certificate }));
     this.where = { hostname, port: this.listener.addr.port };
     this.address = formatAddress(this.where);
   }
@@ -159,7 +152,7 @@ class TlsListener implements Listener {
         if (!("handshake" in accepted)) return accepted;
         this.silent += 1;
         if (this.silent === MOST_SILENT) void this.renew(this.certificate);
-        return new AcceptedSocket(accepted, () => this.silent -= 1);
+        return whenHeard(systemSocket(accepted), () => this.silent -= 1);
       } catch (thrown) {
         if (this.closed || (this.renewing === null && this.listener === listener)) throw thrown;
         await this.renewing;
@@ -211,7 +204,7 @@ class TlsListener implements Listener {
 
 /** Loaded when it is needed: few processes ever do. */
 async function guardedListener(
-  where: { readonly hostname: string; readonly port: number },
+  where: Address,
   certificate: Certificate,
 ): Promise<GuardedTlsListener> {
   const { GuardedTlsListener } = await import("./tls_handshakes.ts");
@@ -219,25 +212,20 @@ async function guardedListener(
 }
 
 /** Says when its other side is heard for the first time, or has gone; not if it is closed before. */
-class AcceptedSocket extends SystemSocket {
-  private isSilent = true;
-  private isClosed = false;
-
-  constructor(connection: Deno.TlsConn, private readonly onHeard: () => void) {
-    super(connection);
-  }
-
-  override read(into: Uint8Array): Promise<number | null> {
-    const read = super.read(into);
-    if (!this.isSilent) return read;
-    this.isSilent = false;
-    return read.finally(() => {
-      if (!this.isClosed) this.onHeard();
-    });
-  }
-
-  override close(): void {
-    this.isClosed = true;
-    super.close();
-  }
+function whenHeard(socket: Socket, onHeard: () => void): Socket {
+  let isSilent = true;
+  let isClosed = false;
+  return wrappedSocket(socket, {
+    read(into) {
+      if (!isSilent) return socket.read(into);
+      isSilent = false;
+      return socket.read(into).finally(() => {
+        if (!isClosed) onHeard();
+      });
+    },
+    close() {
+      isClosed = true;
+      socket.close();
+    },
+  });
 }

@@ -5,8 +5,9 @@
  */
 
 import type { Server, Socket as NodeSocket } from "node:net";
-import { createServer } from "node:tls";
+import { createServer, type TlsOptions } from "node:tls";
 import { limits } from "../../base/limits.ts";
+import type { Address } from "./address.ts";
 import type { Socket } from "./socket.ts";
 import { NodeStream } from "./tcp_node.ts";
 
@@ -44,7 +45,7 @@ export class GuardedTlsListener {
   private waiting: PromiseWithResolvers<Socket> | null = null;
   private isClosed = false;
 
-  private constructor(certificate: { readonly cert: string; readonly key: string }) {
+  private constructor(certificate: TlsOptions) {
     const options = { handshakeTimeout: limits.handshakeMs, allowHalfOpen: true, noDelay: true };
     this.server = createServer({ ...certificate, ...options }, (socket) => {
       const stream = new NodeStream(socket);
@@ -58,10 +59,7 @@ export class GuardedTlsListener {
   }
 
   /** Rejects with what the system says. */
-  static async listen(
-    where: { readonly hostname: string; readonly port: number },
-    certificate: { readonly cert: string; readonly key: string },
-  ): Promise<GuardedTlsListener> {
+  static async listen(where: Address, certificate: TlsOptions): Promise<GuardedTlsListener> {
     const listener = new GuardedTlsListener(certificate);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     listener.server.once("error", reject);

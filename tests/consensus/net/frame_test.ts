@@ -1,5 +1,6 @@
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { decode as witnessDecode } from "@std/msgpack";
+import { releaseBuffer } from "../../../lib/base/buffer_pool.ts";
 import { concatBytes } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
@@ -36,7 +37,7 @@ Deno.test("frames come out the same however the stream is cut", () => {
       at += count;
     }
     assertEquals(seen, values);
-    assertEquals(decoder.midFrame, false);
+    assertEquals(decoder.heldBytes, 0);
   }
 });
 
@@ -49,7 +50,7 @@ Deno.test("a frame within one buffer is a view of it, one that spans buffers is 
     ...drain(decoder, stream.subarray(20, end)),
   ];
   for (const payload of payloads) assertStrictEquals(payload.buffer, stream.buffer);
-  assertEquals(decoder.midFrame, true);
+  assert(decoder.heldBytes > 0);
   const last = drain(decoder, stream.slice(end));
   assert(last[0].buffer !== stream.buffer);
   const values = [...payloads, ...last].map((bytes) => unpack(bytes));
@@ -137,7 +138,7 @@ Deno.test("a buffer handed out is not written again until it is given back", () 
   const second = encoder.take();
   assertEquals(first, copy);
   assert(first.buffer !== second.buffer);
-  encoder.recycle(second);
+  releaseBuffer(second);
   encoder.append("third");
   assertStrictEquals(encoder.take().buffer, second.buffer);
   assertEquals(first, copy);

@@ -3,7 +3,7 @@ import { limits } from "../../../lib/base/limits.ts";
 import { unpack } from "../../../lib/base/msgpack.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { judgeByRecord } from "../../../lib/consensus/net/handshake.ts";
-import { PROBE_INTERVAL_MS } from "../../../lib/consensus/net/link_probe.ts";
+import { PROBE_INTERVAL_MS } from "../../../lib/consensus/net/peers.ts";
 import type { Socket } from "../../../lib/consensus/net/socket.ts";
 import { tcpSockets } from "../../../lib/consensus/net/tcp.ts";
 import {
