@@ -85,8 +85,9 @@ export class Network {
   private async call(from: string, to: string, request: Uint8Array): Promise<Uint8Array | null> {
     this.calls += 1;
     this.bytes += request.length;
+    const link = linkOf(from, to);
     const service = this.services.get(to);
-    if (service === undefined || this.isCut(from, to)) return this.fail();
+    if (service === undefined || this.cuts.has(link)) return this.fail();
     await this.wait(this.reliable ? 0 : this.random.below(UNRELIABLE_DELAY_MS));
     if (this.loses()) return null;
     // A server that was replaced meanwhile never gets the request.
@@ -94,7 +95,7 @@ export class Network {
     service.calls += 1;
     const answer = await answerOf(service.handler, request);
     if (answer === null) return this.fail();
-    if (this.services.get(to) !== service || this.isCut(from, to)) return this.fail();
+    if (this.services.get(to) !== service || this.cuts.has(link)) return this.fail();
     if (this.loses()) return null;
     if (this.longReordering && this.random.next() < REORDERED.ratio) {
       const spreadMs = 1 + this.random.below(REORDERED.spreadMs);
@@ -102,10 +103,6 @@ export class Network {
     }
     this.bytes += answer.length;
     return answer;
-  }
-
-  private isCut(from: string, to: string): boolean {
-    return this.cuts.has(linkOf(from, to));
   }
 
   private loses(): boolean {

@@ -9,6 +9,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
+import { oncePerTurn } from "../../base/periodic.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { systemRandom } from "../../base/system_random.ts";
 import { Raft } from "../raft/raft.ts";
@@ -42,6 +43,7 @@ import {
 const TICK_MS = 10;
 /** Superseded bytes of the state that are tolerated before it is rewritten. */
 const SLACK_BYTES = 1024;
+const ANSWERS: readonly string[] = ["vote_response", "append_response", "heartbeat_response"];
 
 /**
  * Makes server `me` of `peers.length`, and starts it. `persister` holds what this server wrote in
@@ -75,7 +77,8 @@ export class RaftServer {
   /** The service got the snapshot that this server started with, or there is none. */
   private restored: boolean;
   private ticker: Timer;
-  private turnWanted = false;
+  /** Commands that are started within one turn travel together. */
+  private readonly settleSoon: () => void;
   private applying = false;
   private killed = false;
   /**
@@ -104,6 +107,7 @@ export class RaftServer {
       options;
     this.level = knownLevel(options.level ?? FIRST_LEVEL);
     this.clock = options.clock ?? systemClock;
+    this.settleSoon = oncePerTurn(this.clock, () => this.settle());
     this.electionTimeoutMs = electionTimeoutMs;
     this.id = String(me);
     this.membership = membershipOf(peers.length);
@@ -146,7 +150,7 @@ export class RaftServer {
     if (this.raft.lastIndex === before) {
       throw new TrilogError("overloaded", "Cannot start command: too much is not yet committed");
     }
-    this.wantTurn();
+    this.settleSoon();
     // Whatever is not yet taken out of the core was started here since: commands, all of them.
     const index = this.log.commands + this.raft.lastIndex - this.log.last.index;
     return { index, term, isLeader };
@@ -197,13 +201,9 @@ export class RaftServer {
     const { from } = call.kind === "message" ? call.message : call;
     if (call.kind === "message") this.step(call);
     else {
-      const { term, base, bytes } = call;
-      this.offered = { base, bytes };
-      const meta = this.metaOf(base);
-      this.step({
-        kind: "message",
-        message: { kind: "snapshot_installed", from, to: this.id, term, meta },
-      });
+      this.offered = call;
+      const installed = { from, to: this.id, term: call.term, meta: this.metaOf(call.base) };
+      this.step({ kind: "message", message: { kind: "snapshot_installed", ...installed } });
     }
     this.settle();
     this.offered = null;
@@ -222,16 +222,6 @@ export class RaftServer {
     this.settle();
   }
 
-  /** Commands that are started within one turn travel together. */
-  private wantTurn(): void {
-    if (this.turnWanted) return;
-    this.turnWanted = true;
-    this.clock.nextTurn(() => {
-      this.turnWanted = false;
-      this.settle();
-    });
-  }
-
   private step(input: Input): void {
     this.raft.step(input, this.clock.monotonicMs());
   }
@@ -241,23 +231,18 @@ export class RaftServer {
    * service throws, the server ends: it must not go on from what was not stored or not applied.
    */
   private settle(): void {
+    if (this.killed) return;
     try {
-      this.performAll();
+      if (!this.restored) this.applySnapshot();
+      this.cut();
+      while (!this.killed) {
+        const ready = this.raft.takeReady();
+        if (ready === null) return;
+        this.perform(ready);
+      }
     } catch (thrown) {
       this.kill();
       throw thrown;
-    }
-  }
-
-  private performAll(): void {
-    if (this.killed) return;
-    if (!this.restored) this.applySnapshot(this.persister.readSnapshot());
-    this.cut();
-    for (;;) {
-      if (this.killed) return;
-      const ready = this.raft.takeReady();
-      if (ready === null) return;
-      this.perform(ready);
     }
   }
 
@@ -268,7 +253,7 @@ export class RaftServer {
     for (const to of ready.snapshotsToSend) this.sendSnapshot(to);
     // Applied before the core gets the sync: nothing but commands may enter the log while
     // the service can call `start`.
-    if (ready.snapshot !== null) this.applySnapshot(this.persister.readSnapshot());
+    if (ready.snapshot !== null) this.applySnapshot();
     this.applyEntries(ready.committed);
     if (ready.mustSync) this.step({ kind: "synced", sequence: ready.sequence });
     for (const fetch of ready.fetches) this.fetch(fetch);
@@ -284,15 +269,13 @@ export class RaftServer {
       assert(base.last.index === snapshot.last.index, "the snapshot adopted is the one offered");
       this.log.rebase(base);
       this.log.append(entries);
-      this.rewrite(bytes);
-      return;
+      return this.rewrite(bytes);
     }
     this.log.append(entries);
     if (hardState === null && entries.length === 0) return;
     const bytes = encodeRecord(null, hardState, entries, this.level);
     if (this.appendedBytes + bytes.length > 2 * this.replacedBytes + SLACK_BYTES) {
-      this.rewrite();
-      return;
+      return this.rewrite();
     }
     this.persister.append(bytes);
     this.appendedBytes += bytes.length;
@@ -307,15 +290,8 @@ export class RaftServer {
   }
 
   private send(message: Message): void {
-    switch (message.kind) {
-      case "vote_response":
-      case "append_response":
-      case "heartbeat_response":
-        this.answers.push(message);
-        return;
-      default:
-        this.call(message.to, encodeCall({ kind: "message", message }, this.level));
-    }
+    if (ANSWERS.includes(message.kind)) this.answers.push(message);
+    else this.call(message.to, encodeCall({ kind: "message", message }, this.level));
   }
 
   /** Calls a peer and takes its answer in; a call without an answer leaves no trace. */
@@ -358,12 +334,12 @@ export class RaftServer {
     });
   }
 
-  private applySnapshot(snapshot: Uint8Array): void {
+  private applySnapshot(): void {
     const { commands, last } = this.log.base;
     this.restored = true;
     this.applied = commands;
-    const own = new Uint8Array(snapshot);
-    this.deliver({ kind: "snapshot", index: commands, term: last.term, snapshot: own });
+    const snapshot = new Uint8Array(this.persister.readSnapshot());
+    this.deliver({ kind: "snapshot", index: commands, term: last.term, snapshot });
   }
 
   private applyEntries(entries: readonly Entry[]): void {

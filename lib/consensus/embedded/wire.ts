@@ -36,11 +36,7 @@ const baseCodec: Codec<Base> = {
   },
 };
 
-const hardCodec: Codec<HardState> = record<HardState>({
-  term: whole,
-  vote: nullable(token),
-  commit: whole,
-});
+const hardCodec = record<HardState>({ term: whole, vote: nullable(token), commit: whole });
 
 export type Call =
   | { readonly kind: "message"; readonly message: Message }
@@ -58,13 +54,8 @@ export function encodeCall(call: Call, level?: number): Uint8Array {
     const { message } = call;
     return pack([MESSAGE_CALL, message.from, messageToWire(message)]);
   }
-  return pack([
-    SNAPSHOT_CALL,
-    call.from,
-    call.term,
-    baseCodec.encode(call.base, level),
-    call.bytes,
-  ]);
+  const { from, term, base, bytes } = call;
+  return pack([SNAPSHOT_CALL, from, term, baseCodec.encode(base, level), bytes]);
 }
 
 /** Throws `malformed` on anything that no server sends. */
@@ -116,13 +107,8 @@ export function encodeRecord(
   return bytes;
 }
 
-export interface StoredState {
-  readonly hard: HardState;
-  readonly log: NumberedLog;
-}
-
 /** The state that all finished records give; throws `malformed` where one cannot be read. */
-export function decodeState(bytes: Uint8Array): StoredState {
+export function decodeState(bytes: Uint8Array): { hard: HardState; log: NumberedLog } {
   const log = new NumberedLog();
   let hard: HardState = { term: 0, vote: null, commit: 0 };
   const view = viewOf(bytes);

@@ -4,6 +4,7 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
+import type { Codec } from "../../base/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
@@ -79,10 +80,7 @@ export class LocalBackend implements Backend {
 /** Longest wait for one of several nodes before the next one is asked. */
 const ONE_OF_SEVERAL_MS = 1_500;
 /** Content of one frame: half of what a client's frame may hold. */
-const FRAME_LIMITS = {
-  bytes: limits.clientFrameBytes / 2,
-  count: limits.batchedCommands,
-};
+const FRAME_LIMITS = { bytes: limits.clientFrameBytes / 2, count: limits.batchedCommands };
 /** Commands are not halved: a second entry and its syncs cost what that gains. */
 const QUESTION_LIMITS = { ...FRAME_LIMITS, halvedCallers: 128 };
 /** Of the time that a call may take, this much is left for the way there and back. */
@@ -93,6 +91,7 @@ const WAY_MS = 100;
  * next; and the leader, wherever it is, when a node names it.
  */
 export class RemoteBackend implements Backend {
+  requests: number | null = null;
   private current = 0;
   /** Address of the leader as a node named it last; null: there is no better place to ask. */
   private leader: string | null = null;
@@ -102,7 +101,6 @@ export class RemoteBackend implements Backend {
   private readonly commands: TurnBatches;
   private readonly questions: TurnBatches;
   private readonly staleQuestions: TurnBatches;
-  private seen: number | null = null;
 
   /** `addresses`: `host:port` of one or more nodes. */
   constructor(
@@ -121,10 +119,6 @@ export class RemoteBackend implements Backend {
     });
     this.questions = ask(false);
     this.staleQuestions = ask(true);
-  }
-
-  get requests(): number | null {
-    return this.seen;
   }
 
   command(command: Uint8Array, timeoutMs: number): Promise<Packable> {
@@ -186,18 +180,12 @@ export class RemoteBackend implements Backend {
     timeThereMs: number,
     count: number,
   ): Promise<readonly Outcome[]> {
-    const { outcomes, requests } = await this.call(
-      method,
-      params,
-      timeThereMs,
-      (result) =>
-        readAnswer(() => {
-          const answer = protocol.outcomesCodec.decode(result, "outcomes");
-          if (answer.outcomes.length === count) return answer;
-          throw new TrilogError("internal", "Cannot use answer: it is not one for each request");
-        }),
-    );
-    this.seen = requests;
+    const { outcomes, requests } = await this.call(method, params, timeThereMs, (result) => {
+      const answer = readOutcomes(result);
+      if (answer.outcomes.length === count) return answer;
+      throw new TrilogError("internal", "Cannot use answer: it is not one for each request");
+    });
+    this.requests = requests;
     return outcomes;
   }
 
@@ -248,24 +236,21 @@ export class RemoteBackend implements Backend {
   }
 }
 
-function readMemberState(result: Packable): protocol.MemberState {
-  return readAnswer(() => protocol.memberStateCodec.decode(result, "member state"));
-}
+const readMemberState = readerOf(protocol.memberStateCodec, "member state");
+const readStatus = readerOf(protocol.nodeStatusCodec, "status");
+const readOutcomes = readerOf(protocol.outcomesCodec, "outcomes");
 
 async function askStatus(caller: Caller, address: string, deadlineMs: number) {
   return readStatus(await caller.call(address, protocol.STATUS_METHOD, null, { deadlineMs }));
 }
 
-function readStatus(result: Packable): protocol.NodeStatus {
-  return readAnswer(() => protocol.nodeStatusCodec.decode(result, "status"));
-}
-
 /** An answer that cannot be read says nothing about what was done: that is not `malformed`. */
-function readAnswer<T>(read: () => T): T {
-  try {
-    return read();
-  } catch (thrown) {
-    const { message } = toTrilogError(thrown);
-    throw new TrilogError("internal", message, { cause: thrown });
-  }
+function readerOf<T>(codec: Codec<T>, thing: string): (result: Packable) => T {
+  return (result) => {
+    try {
+      return codec.decode(result, thing);
+    } catch (thrown) {
+      throw new TrilogError("internal", toTrilogError(thrown).message, { cause: thrown });
+    }
+  };
 }

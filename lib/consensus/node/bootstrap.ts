@@ -17,9 +17,10 @@
 import { binary, type Decoded, list, nullable, record, token, word } from "../../base/codec.ts";
 import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { stateOf } from "../../base/failures.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
-import { atLevel, decodeMembership, encodeMembership } from "../raft/membership.ts";
+import { atLevel, decodeMembership, encodeMembership, NO_MEMBERS } from "../raft/membership.ts";
 import type { Membership, NodeInfo, ReplicaId } from "../raft/types.ts";
 import type { RemoteIdentity } from "../net/handshake.ts";
 import type { NodeContext } from "./context.ts";
@@ -29,12 +30,8 @@ import { JOIN_METHOD, joinAnswerCodec, joinCodec, type JoinRequest } from "./pro
 export const HELLO_METHOD = "node.hello";
 export const PREPARE_METHOD = "node.prepare";
 
-/**
- * `blank`: belongs to nothing; `prepared`: has stored a founding and waits; `member`: takes part.
- */
-export type NodeState = "blank" | "prepared" | "member";
-
 const helloCodec = record({
+  /** `blank`: belongs to nothing; `prepared`: has stored a founding and waits; `member`: takes part. */
   state: word("blank", "prepared", "member"),
   name: token,
   replicaId: token,
@@ -165,7 +162,7 @@ export class Bootstrap {
     }
   }
 
-  private state(): NodeState {
+  private state(): NodeHello["state"] {
     if (this.options.store.isMember()) return "member";
     return this.options.store.founding() === null ? "blank" : "prepared";
   }
@@ -220,7 +217,8 @@ export class Bootstrap {
     const missing = answers.flatMap((answer) => isReached(answer) ? [] : [answer.missing]);
     if (missing.length > 0) return this.report(`waiting for ${missing.join(", ")}`);
     const isAsked = others.length < peers.length || peers.length === 0;
-    if (!isAsked) return this.report(`waiting: ${named(others)} is in no cluster, either`);
+    const addresses = others.map(({ address }) => address).join(", ");
+    if (!isAsked) return this.report(`waiting: ${addresses} is in no cluster, either`);
     if (growth?.mayFound === false) {
       return this.report("its broker has data of a cluster: it has to join a server of that one");
     }
@@ -228,11 +226,9 @@ export class Bootstrap {
     const dissenter = hellos.find((hello) => hello.peers.join() !== names);
     if (dissenter !== undefined) {
       const { name, peers } = dissenter;
-      return this.report(
-        `${
-          growth === undefined ? "--peers" : "--join"
-        } must name the same nodes everywhere: ${names} here, ${peers.join()} at ${name}`,
-      );
+      const flag = growth === undefined ? "--peers" : "--join";
+      const state = `${names} here, ${peers.join()} at ${name}`;
+      return this.report(`${flag} must name the same nodes everywhere: ${state}`);
     }
     const [lowest] = this.peerNames();
     const founder = peers.find(({ name }) => name === lowest);
@@ -258,43 +254,26 @@ export class Bootstrap {
     const isSame = ids.join() === earlier?.membership.voters.join();
     if (earlier !== null && isSame && levelOf(earlier.membership) <= level) return earlier;
     const infos = nodes.map(({ replicaId, name, address }) => [replicaId, { name, address }]);
-    return {
-      cluster: this.options.newClusterId(),
-      membership: atLevel({
-        voters: ids,
-        outgoing: [],
-        learners: [],
-        learnersNext: [],
-        nodes: Object.fromEntries(infos),
-      }, level),
-    };
+    const membership = { ...NO_MEMBERS, voters: ids, nodes: Object.fromEntries(infos) };
+    return { cluster: this.options.newClusterId(), membership: atLevel(membership, level) };
   }
 
   private async found(founding: Founding, others: readonly string[]): Promise<void> {
     const { store, caller, logger } = this.options;
     store.prepare(founding);
-    const params = foundingCodec.encode({
-      cluster: founding.cluster,
-      membership: encodeMembership(founding.membership),
-    });
+    const { cluster, membership } = founding;
+    const params = foundingCodec.encode({ cluster, membership: encodeMembership(membership) });
+    const options = { deadlineMs: CALL_MS };
     await Promise.all(
-      others.map((address) =>
-        caller.call(address, PREPARE_METHOD, params, { deadlineMs: CALL_MS })
-      ),
+      others.map((address) => caller.call(address, PREPARE_METHOD, params, options)),
     );
-    logger.info("founded the cluster", {
-      cluster: founding.cluster,
-      members: Object.values(founding.membership.nodes).map(({ name }) => name).sort().join(","),
-    });
+    const members = Object.values(membership.nodes).map(({ name }) => name).sort().join(",");
+    logger.info("founded the cluster", { cluster, members });
   }
 
   /** Another node is a member: the prepared founding is in force, or this node has to be added. */
-  private async follow(
-    member: Reached,
-    answers: readonly Reached[],
-  ): Promise<void> {
+  private async follow({ cluster }: Reached, answers: readonly Reached[]): Promise<void> {
     const { store, logger } = this.options;
-    const cluster = member.cluster;
     if (cluster === null) return;
     const founding = store.founding();
     if (founding?.cluster === cluster && founding.membership.voters.includes(store.replicaId)) {
@@ -349,25 +328,21 @@ export class Bootstrap {
   }
 
   private async ask(peer: NodeInfo): Promise<Reached | Unreached> {
-    const { caller, onPeer } = this.options;
+    const { caller, onPeer, growth, role } = this.options;
     try {
       const answer = await caller.call(peer.address, HELLO_METHOD, null, { deadlineMs: CALL_MS });
       const hello = helloCodec.decode(answer, "hello");
-      if (this.options.growth === undefined && hello.name !== peer.name) {
+      if (growth === undefined && hello.name !== peer.name) {
         return { missing: `${peer.name}: ${hello.name} is at ${peer.address}` };
       }
-      const { role } = this.options;
       if (hello.role !== role) {
-        return {
-          missing: `${peer.name}: it is of role ${hello.role}, this node is of role ${role}`,
-        };
+        const state = `it is of role ${hello.role}, this node is of role ${role}`;
+        return { missing: `${peer.name}: ${state}` };
       }
       onPeer(hello.replicaId, peer.address);
       return { ...hello, reachedAt: peer.address };
     } catch (thrown) {
-      const { message } = toTrilogError(thrown);
-      const reason = message.slice(message.indexOf(": ") + 2);
-      return { missing: `${peer.name} at ${peer.address} (${reason})` };
+      return { missing: `${peer.name} at ${peer.address} (${stateOf(toTrilogError(thrown))})` };
     }
   }
 
@@ -382,10 +357,6 @@ export class Bootstrap {
     this.options.logger.info(`not in a cluster yet: ${state}`);
     this.options.onWaiting?.(state);
   }
-}
-
-function named(peers: readonly NodeInfo[]): string {
-  return peers.map(({ address }) => address).join(", ");
 }
 
 function isReached(answer: Reached | Unreached): answer is Reached {

@@ -4,7 +4,7 @@
  */
 
 import type { Raft } from "../raft/raft.ts";
-import type { AppendRequest, Index, Input, Ready, ReplicaId } from "../raft/types.ts";
+import type { AppendRequest, Index, Input, ReplicaId } from "../raft/types.ts";
 import type { ReplicaObserver } from "../multiraft/replica_types.ts";
 
 export interface CaughtUp {
@@ -20,8 +20,7 @@ export interface CaughtUp {
 const SILENCE_MS = 1_000;
 
 export class CatchUp implements ReplicaObserver {
-  /** The last time; null: it never had to. */
-  last: CaughtUp | null = null;
+  private last: CaughtUp | null = null;
   /** The highest index received so far; null before the first input. */
   private received: Index | null = null;
   private missed = 0;
@@ -41,7 +40,14 @@ export class CatchUp implements ReplicaObserver {
     else if (message.kind === "heartbeat_request") this.hear(message.from, nowMs);
   }
 
-  ready(_ready: Ready, _raft: Raft): void {}
+  ready(): void {}
+
+  /** The last time; null: it never had to. */
+  status(nowMs: number): { entries: number; from: string; agoMs: number } | null {
+    if (this.last === null) return null;
+    const { entries, from, atMs } = this.last;
+    return { entries, from, agoMs: Math.max(0, Math.round(nowMs - atMs)) };
+  }
 
   private append(message: AppendRequest, raft: Raft, nowMs: number): void {
     const { prev, entries, commit, from, term } = message;
@@ -71,22 +77,5 @@ export class CatchUp implements ReplicaObserver {
     if (news <= 0) return;
     this.received = last;
     if (isOld) this.missed += news;
-  }
-}
-
-/** Several observers as one. */
-export class Observers implements ReplicaObserver {
-  constructor(private readonly observers: readonly ReplicaObserver[]) {}
-
-  get logsLeadership(): boolean {
-    return this.observers.some(({ logsLeadership }) => logsLeadership === true);
-  }
-
-  stepped(input: Input, raft: Raft, nowMs: number): void {
-    for (const observer of this.observers) observer.stepped(input, raft, nowMs);
-  }
-
-  ready(ready: Ready, raft: Raft): void {
-    for (const observer of this.observers) observer.ready(ready, raft);
   }
 }

@@ -13,7 +13,6 @@ import {
   type Entry,
   EntryKind,
   type Input,
-  type Membership,
   type Message,
   type Ready,
   type ReplicaId,
@@ -33,6 +32,8 @@ export interface EventLogOptions {
   readonly clock: Clock;
   readonly words: EventWords;
   readonly heartbeatMs: number;
+  /** Sees the same inputs first. */
+  readonly inner?: Pick<ReplicaObserver, "stepped">;
 }
 
 /** A follower that was not heard for this many heartbeats did not answer. */
@@ -58,6 +59,7 @@ export class EventLog implements ReplicaObserver {
   }
 
   stepped(input: Input, raft: Raft, nowMs: number): void {
+    this.options.inner?.stepped(input, raft, nowMs);
     this.nowMs = nowMs;
     if (input.kind === "message") this.heardMs.set(input.message.from, nowMs);
     else if (input.kind === "resume") this.speakingSinceMs = nowMs;
@@ -98,29 +100,25 @@ export class EventLog implements ReplicaObserver {
   }
 
   private logCampaign({ messages, messagesAfterSync }: Ready): void {
-    const asked = messages.find(isVoteRequest);
+    const asked = messages.find(({ kind }) => kind === "vote_request");
     if (asked !== undefined) {
       this.log("the election timer ran out, asking for pre-votes", { term: asked.term });
     }
-    const campaign = messagesAfterSync.find(isVoteRequest);
+    const campaign = messagesAfterSync.find(({ kind }) => kind === "vote_request");
     if (campaign !== undefined) this.log("asking for votes", { term: campaign.term });
   }
 
   private logHeartbeat(messages: readonly Message[], raft: Raft): void {
-    const beats = messages.filter((message) =>
-      message.kind === "heartbeat_request" && message.round > this.lastRound
-    ) as Extract<Message, { kind: "heartbeat_request" }>[];
+    const beats = messages.filter((message) => message.kind === "heartbeat_request")
+      .filter(({ round }) => round > this.lastRound);
     if (beats.length === 0) return;
     const [{ round, leaseMs }] = beats;
     this.lastRound = round;
     const { membership } = raft;
-    const to = () => beats.map((beat) => nameIn(membership, beat.to)).join(",");
-    if (leaseMs > 0) {
-      this.paced.write(
-        "sending a heartbeat and renewing the lease",
-        () => ({ to: to(), round, leaseMs }),
-      );
-    } else this.paced.write("sending a heartbeat", () => ({ to: to(), round }));
+    const to = () => beats.map((beat) => nameOf({ membership }, beat.to)).join(",");
+    const renewing = leaseMs > 0 ? " and renewing the lease" : "";
+    const fields = () => ({ to: to(), round, leaseMs: leaseMs > 0 ? leaseMs : undefined });
+    this.paced.write(`sending a heartbeat${renewing}`, fields);
     for (const beat of beats) this.logSilence(beat.to, raft);
   }
 
@@ -139,6 +137,7 @@ export class EventLog implements ReplicaObserver {
   }
 
   private logAnswer(message: Message, raft: Raft): void {
+    const { paced } = this;
     const to = nameOf(raft, message.to);
     switch (message.kind) {
       case "vote_response": {
@@ -146,23 +145,16 @@ export class EventLog implements ReplicaObserver {
         const answer = message.granted ? "granted" : "denied";
         return this.log(`${what} ${answer}`, { for: to, term: message.requestTerm });
       }
-      case "append_response":
-        if (message.match === null) {
-          const after = message.prevIndex;
-          return this.paced.write("AppendEntries rejected", () => ({ from: to, after }));
-        }
-        return this.paced.write(
-          "AppendEntries accepted",
-          () => ({ from: to, upTo: message.match }),
-          "entries",
-        );
+      case "append_response": {
+        const { match, prevIndex: after } = message;
+        return match === null
+          ? paced.write("AppendEntries rejected", () => ({ from: to, after }))
+          : paced.write("AppendEntries accepted", () => ({ from: to, upTo: match }), "entries");
+      }
       case "heartbeat_response": {
         const answer = raft.leader === message.to ? "accepted" : "rejected";
-        return this.paced.write(
-          `AppendEntries ${answer}`,
-          () => ({ from: to, heartbeat: message.round }),
-          "heartbeat",
-        );
+        const fields = () => ({ from: to, heartbeat: message.round });
+        return paced.write(`AppendEntries ${answer}`, fields, "heartbeat");
       }
     }
   }
@@ -170,10 +162,7 @@ export class EventLog implements ReplicaObserver {
   private logCommit(entry: Entry): void {
     const as = this.role === "leader" ? "leader" : "follower";
     const { index, term } = entry;
-    this.paced.write(
-      `entry committed as ${as}`,
-      () => ({ index, term, ...this.contentOf(entry) }),
-    );
+    this.paced.write(`entry committed as ${as}`, () => ({ index, term, ...this.contentOf(entry) }));
   }
 
   /** The last command of an entry, and how many there are. */
@@ -191,15 +180,7 @@ export class EventLog implements ReplicaObserver {
   }
 }
 
-function isVoteRequest(message: Message): message is Extract<Message, { kind: "vote_request" }> {
-  return message.kind === "vote_request";
-}
-
 /** A member's name; the identity where it is no member. */
-function nameOf(raft: Raft, id: ReplicaId): string {
-  return nameIn(raft.membership, id);
-}
-
-function nameIn({ nodes }: Membership, id: ReplicaId): string {
-  return nodes[id]?.name ?? id;
+function nameOf({ membership }: Pick<Raft, "membership">, id: ReplicaId): string {
+  return membership.nodes[id]?.name ?? id;
 }

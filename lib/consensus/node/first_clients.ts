@@ -4,12 +4,11 @@
  */
 
 import { binary, flag, record } from "../../base/codec.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { pack, type Packable } from "../../base/msgpack.ts";
 import type { Handler, RpcServer } from "../net/rpc.ts";
-import type { GroupService } from "./group_service.ts";
+import type { Node } from "./node.ts";
 import { deadline, MEMBER_METHOD, STATUS_METHOD } from "./protocol.ts";
-import type { Outcome } from "./turn_batches.ts";
+import { answerOf } from "./turn_batches.ts";
 
 const commandCodec = record({ command: binary, deadlineMs: deadline });
 const queryCodec = record({ question: binary, stale: flag, deadlineMs: deadline });
@@ -18,33 +17,22 @@ const REPLACES_AT = 3;
 /** Fields of a status in the first release. */
 const STATUS_FIELDS = 12;
 
-/** What a node is made of, as far as it is needed here. */
-interface Served {
-  readonly process: { readonly rpc: RpcServer };
-  readonly service: Pick<GroupService, "commands" | "queries">;
-}
-
 /** `others`: methods whose answers were packed once more. */
 export function serveFirstClients(
-  { process: { rpc }, service }: Served,
+  { process: { rpc }, service }: Node,
   ...others: readonly string[]
 ): void {
   rpc.handle("group.command", async (params) => {
     const { command, deadlineMs } = commandCodec.decode(params, "command");
-    return answerOf(await service.commands([command], deadlineMs));
+    return pack(answerOf(await service.commands([command], deadlineMs)));
   });
   rpc.handle("group.query", async (params) => {
     const { question, stale, deadlineMs } = queryCodec.decode(params, "question");
-    return answerOf(await service.queries([question], stale, deadlineMs));
+    return pack(answerOf(await service.queries([question], stale, deadlineMs)));
   });
   adapt(rpc, STATUS_METHOD, same, (status) => (status as Packable[]).slice(0, STATUS_FIELDS));
   adapt(rpc, MEMBER_METHOD, (change) => (change as Packable[]).toSpliced(REPLACES_AT, 0, null));
   for (const method of others) adapt(rpc, method, same, pack);
-}
-
-function answerOf([outcome]: readonly Outcome[]): Uint8Array {
-  if (outcome instanceof TrilogError) throw outcome;
-  return pack(outcome);
 }
 
 const same = (packed: Packable) => packed;

@@ -9,17 +9,15 @@
 
 import { binary, record } from "../../base/codec.ts";
 import { Backoff, type PauseRange } from "../../base/backoff.ts";
-import type { Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { stateOf } from "../../base/failures.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
 import { Retry, within } from "../../base/retry.ts";
-import type { Caller } from "../net/rpc_client.ts";
-import type { ReplicaId } from "../raft/types.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import { Answering, weightOf } from "./answers.ts";
+import type { NodeContext } from "./context.ts";
 import {
   openedSession,
   openSessionCommand,
@@ -37,16 +35,10 @@ import { answerOf, type Outcome, TurnBatches } from "./turn_batches.ts";
  */
 export type ReadMode = "index" | "lease" | "stale";
 
-export interface GroupServiceOptions {
-  readonly clock: Clock;
+export interface GroupServiceOptions extends Omit<NodeContext, "logger"> {
   readonly random: Random;
-  readonly caller: Caller;
-  /** The group's replica here; null while the node has not joined a cluster yet. */
-  readonly replica: () => Replica | null;
   /** What the node waits for while there is no replica. */
   readonly waitingFor?: () => string;
-  /** Address to dial for a member of the group. */
-  readonly addressOf: (id: ReplicaId) => string | undefined;
   /** Default: `index`. */
   readonly reads?: ReadMode | undefined;
 }
@@ -90,12 +82,9 @@ export class GroupService {
       { bytes: limits.batchedCommandsBytes, count: limits.batchedCommands },
       (commands, endMs) => this.runTogether(commands, endMs),
     );
+    const unbounded = { bytes: Infinity, count: Infinity };
     const answerBy = (mode: ReadMode) =>
-      new TurnBatches(
-        clock,
-        { bytes: Infinity, count: Infinity },
-        (questions, endMs) => this.answerTogether(questions, mode, endMs),
-      );
+      new TurnBatches(clock, unbounded, (asked, endMs) => this.answerTogether(asked, mode, endMs));
     this.questionBatches = answerBy(reads);
     this.staleBatches = answerBy("stale");
   }
@@ -311,18 +300,18 @@ export class GroupService {
     const ending = await retry.run(attempt, (error) => error.retryable ? backoff.next() : null);
     if (ending.kind === "answered") return ending.answer;
     const error = ending.error!;
-    if (retry.mayHaveHappened) throw this.unknown(error);
+    if (retry.mayHaveHappened) {
+      const message = `Cannot determine the outcome of command: ${stateOf(error)}`;
+      throw new TrilogError("outcome_unknown", message, { cause: error });
+    }
     throw ending.kind === "expired" ? this.unavailable(error) : error;
   }
 
   private within<T>(endMs: number, work: Promise<T>): Promise<T> {
     const { clock } = this.options;
-    return within(
-      clock,
-      endMs - clock.monotonicMs(),
-      work,
-      () => new TrilogError("deadline_exceeded", "Cannot complete request: no quorum answered"),
-    );
+    const late = () =>
+      new TrilogError("deadline_exceeded", "Cannot complete request: no quorum answered");
+    return within(clock, endMs - clock.monotonicMs(), work, late);
   }
 
   private replica(): Replica {
@@ -339,10 +328,5 @@ export class GroupService {
     if (missing === null && cause.code === "unavailable") return cause;
     const message = `Cannot reach a quorum: ${missing ?? stateOf(cause)}`;
     return new TrilogError("unavailable", message, { cause });
-  }
-
-  private unknown(cause: TrilogError): TrilogError {
-    const message = `Cannot determine the outcome of command: ${stateOf(cause)}`;
-    return new TrilogError("outcome_unknown", message, { cause });
   }
 }

@@ -5,35 +5,37 @@
  * distinguished from a new one, by the identities that it replaces.
  */
 
-import { binary, list, name, nullable, record, token, whole } from "../../base/codec.ts";
+import {
+  binary,
+  type Decoded,
+  list,
+  name,
+  nullable,
+  record,
+  token,
+  whole,
+} from "../../base/codec.ts";
 import { pack, unpack } from "../../base/msgpack.ts";
-import type { NodeInfo, ReplicaId } from "../raft/types.ts";
 
 /** An invitation admits for this long. */
 const INVITATION_MS = 10 * 60_000;
 /** The oldest record goes when there are more. */
 const MOST_RECORDS = 64;
 
-export interface InviteFields extends NodeInfo {
-  /** Name of the member that the invited node replaces; null: it is one member more. */
-  readonly replaces: string | null;
-  /** Identities of that member when the command was given. */
-  readonly replaced: readonly ReplicaId[];
-}
-
-export interface Invitation extends InviteFields {
-  /** Milliseconds since 1970, by the stamps of the log. */
-  readonly untilMs: number;
-}
-
 const fields = {
   name,
   address: token,
+  /** Name of the member that the invited node replaces; null: it is one member more. */
   replaces: nullable(name),
+  /** Identities of that member when the command was given. */
   replaced: list(token),
 };
-const inviteCodec = record<InviteFields>(fields);
-const recordsCodec = list(record<Invitation>({ ...fields, untilMs: whole }));
+const inviteCodec = record(fields);
+export type InviteFields = Decoded<typeof inviteCodec>;
+
+/** `untilMs`: milliseconds since 1970, by the stamps of the log. */
+const recordsCodec = list(record({ ...fields, untilMs: whole }));
+type Invitation = Decoded<typeof recordsCodec>[number];
 
 /** Content of a session machine's command that makes an invitation, or ends it (`null` fields). */
 const changeCodec = record({ name, invite: nullable(binary) });

@@ -57,8 +57,11 @@ export class LevelService {
   private since: { readonly level: number; readonly ms: number } | null = null;
   private raising = false;
   private lookedMs = -Infinity;
+  private readonly afterMs: number;
 
-  constructor(private readonly options: LevelServiceOptions) {}
+  constructor(private readonly options: LevelServiceOptions) {
+    this.afterMs = options.afterMs ?? limits.levelMs;
+  }
 
   /** Serves {@link LEVEL_METHOD}. */
   async serve(params: Packable): Promise<Packable> {
@@ -97,20 +100,13 @@ export class LevelService {
     });
   }
 
-  private get afterMs(): number {
-    return this.options.afterMs ?? limits.levelMs;
-  }
-
   /** Throws `unsupported_version` or `unavailable` where a server is missing. */
   private async raiseNow(replica: Replica): Promise<void> {
     const { next, missing } = this.state(replica);
     if (next === null) return;
-    const [first] = missing;
-    if (first === undefined) return await this.raiseTo(replica, this.commonLevel(replica));
-    const state = missing.map((one) => missingText(one)).join(", ");
-    const code = missing.every(({ connected }) => connected)
-      ? "unsupported_version"
-      : "unavailable";
+    if (missing.length === 0) return await this.raiseTo(replica, this.commonLevel(replica));
+    const state = missing.map(missingText).join(", ");
+    const code = missing.every((one) => one.connected) ? "unsupported_version" : "unavailable";
     throw new TrilogError(code, `Cannot raise the level to ${next}: ${state}`);
   }
 

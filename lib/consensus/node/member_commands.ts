@@ -78,19 +78,14 @@ export function memberStateText(change: MemberChange, state: MemberState): strin
 
 /** The node itself, then one line for each member. */
 export function statusLines(status: NodeStatus): string[] {
+  const { caughtUp } = status;
   const leader = status.leader === null ? "no leader known" : `leader ${status.leader}`;
   return [
     `${status.name} ${status.address} ${status.role}, ${leader}, term ${status.term}, ` +
     `applied ${status.applied} of ${status.lastIndex}`,
-    ...catchUpLines(status),
+    ...caughtUp ? [`${catchUpText(caughtUp)}, ${Math.round(caughtUp.agoMs / 1_000)} s ago`] : [],
     ...memberLines(status),
   ];
-}
-
-function catchUpLines({ caughtUp }: NodeStatus): string[] {
-  if (caughtUp === null) return [];
-  const { agoMs } = caughtUp;
-  return [`${catchUpText(caughtUp)}, ${Math.round(agoMs / 1_000)} s ago`];
 }
 
 export function catchUpText({ entries, from }: { entries: number; from: string }): string {

@@ -3,7 +3,7 @@
  * joins its cluster, replicates commands, and answers questions.
  */
 
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Timer } from "../../base/clock.ts";
 import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { PacedLog } from "../../base/paced_log.ts";
@@ -11,7 +11,7 @@ import { every } from "../../base/periodic.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { atLevel, NO_MEMBERS } from "../raft/membership.ts";
-import type { Membership, NodeInfo, RaftStatus, ReplicaId } from "../raft/types.ts";
+import type { Membership, NodeInfo, RaftStatus } from "../raft/types.ts";
 import { takeCensus } from "../storage/groups.ts";
 import { setAside } from "../storage/identity.ts";
 import { groupDirectory } from "../storage/layout.ts";
@@ -19,7 +19,7 @@ import { corrupt } from "../storage/corrupt_file.ts";
 import { openSegmentLog } from "../storage/segment_log.ts";
 import type { LogStore, OpenOptions } from "../storage/store.ts";
 import { Bootstrap, HELLO_METHOD, PREPARE_METHOD } from "./bootstrap.ts";
-import { CatchUp, type CaughtUp, Observers } from "./catch_up.ts";
+import { CatchUp, type CaughtUp } from "./catch_up.ts";
 import type { NodeContext } from "./context.ts";
 import { GroupService, PROPOSE_METHOD, type ReadMode } from "./group_service.ts";
 import { LEVEL_METHOD, LevelService } from "./level_service.ts";
@@ -43,6 +43,7 @@ import { type ProcessOptions, ServerProcess } from "../multiraft/process.ts";
 import { raiseBeforeCommand } from "../multiraft/raising.ts";
 import { type LeaseOptions, raftOptions } from "../multiraft/raft_options.ts";
 import type { Replica } from "../multiraft/replica.ts";
+import type { ReplicaObserver } from "../multiraft/replica_types.ts";
 import { SessionMachine } from "./sessions.ts";
 import type { Outcome } from "./turn_batches.ts";
 import type { StateMachine } from "../multiraft/state_machine.ts";
@@ -95,6 +96,8 @@ export interface NodeOptions extends Omit<ProcessOptions, "addressesOf" | "onMem
 export class Node {
   readonly process: ServerProcess;
   readonly service: GroupService;
+  /** This node's replica; null until it belongs to a cluster. Others only read it. */
+  replica: Replica | null = null;
   /** The machine that is replicated, without the sessions around it. */
   readonly machine: RememberingMachine;
   private readonly bootstrap: Bootstrap;
@@ -102,9 +105,7 @@ export class Node {
   readonly levels: LevelService;
   /** Adds and removes members, wherever the leader is. */
   readonly membership: MemberService;
-  private readonly clock: Clock;
   private readonly requestLog: PacedLog;
-  private current: Replica | null = null;
   private readonly catchUp = new CatchUp((caughtUp) => this.caughtUp(caughtUp));
   /** What is replicated: the machine with the memory of its clients and its invitations. */
   private readonly replicated: SessionMachine;
@@ -114,7 +115,6 @@ export class Node {
   private stopping = false;
 
   private constructor(private readonly options: NodeOptions) {
-    this.clock = options.clock;
     this.requestLog = new PacedLog(options.logger, options.clock);
     this.machine = options.machine();
     this.replicated = new SessionMachine(this.machine);
@@ -124,7 +124,7 @@ export class Node {
       advertise: options.advertise ?? ownAddress(options),
       addressesOf: (_, node) => this.dialAddresses(node),
       whyFormer: (name) =>
-        this.current === null ? undefined : whyFormer(this.current.raft.membership, name),
+        this.replica === null ? undefined : whyFormer(this.replica.raft.membership, name),
       onMembership: (_, membership, previous) => this.membershipCommitted(membership, previous),
       onFatal: (error) => this.fatal(error),
       requireKnownState: (state) => this.replicated.requireKnown(state),
@@ -135,8 +135,11 @@ export class Node {
       clock,
       logger,
       caller: this.process.caller,
-      replica: () => this.current,
-      addressOf: (id) => this.addressOf(id),
+      replica: () => this.replica,
+      addressOf: (id) => {
+        const node = this.replica?.raft.membership.nodes[id];
+        return node && this.dialAddresses(node)[0];
+      },
     };
     const waitingFor = () => this.bootstrap.waitingFor;
     this.service = new GroupService({ ...context, random, waitingFor, reads });
@@ -167,7 +170,7 @@ export class Node {
       onMembers: (nodes) => this.noteAddresses(nodes),
       onPeer: (id, address) => {
         // A member has its addresses from the membership, and each change of the first ends a connection.
-        const isNamed = this.current?.raft.membership.nodes[id] !== undefined;
+        const isNamed = this.replica?.raft.membership.nodes[id] !== undefined;
         if (!isNamed && id !== directory.replicaId) this.process.peers.setAddress(id, address);
       },
       onWaiting: options.onWaiting,
@@ -209,11 +212,6 @@ export class Node {
     return levelOf(this.process.directory.founding()?.membership ?? {});
   }
 
-  /** This node's replica; null until it belongs to a cluster. */
-  get replica(): Replica | null {
-    return this.current;
-  }
-
   /** Requests that the machine has remembered so far. */
   get requests(): number {
     return this.machine.requestsSeen ?? 0;
@@ -221,14 +219,11 @@ export class Node {
 
   status(): NodeStatus {
     const { directory, address } = this.process;
-    const base = {
-      name: this.options.name,
-      replicaId: directory.replicaId,
-      address,
-      cluster: directory.cluster,
-    };
-    if (this.current === null) return { ...base, ...BLANK };
-    const status = this.current.status();
+    const { replicaId, cluster } = directory;
+    const base = { name: this.options.name, replicaId, address, cluster };
+    if (this.replica === null) return { ...base, ...BLANK };
+    const status = this.replica.status();
+    const nowMs = this.options.clock.monotonicMs();
     const leader = status.leader === null ? undefined : status.membership.nodes[status.leader];
     return {
       ...base,
@@ -239,8 +234,8 @@ export class Node {
       commit: status.commit,
       applied: status.applied,
       lastIndex: status.last.index,
-      members: memberStatuses(status, this.process.host, this.clock.monotonicMs()),
-      caughtUp: this.lastCatchUp(),
+      members: memberStatuses(status, this.process.host, nowMs),
+      caughtUp: this.catchUp.status(nowMs),
     };
   }
 
@@ -271,11 +266,11 @@ export class Node {
     rpc.handle(STATUS_METHOD, () => nodeStatusCodec.encode(this.status()));
     this.process.listen();
     void this.enterCluster();
-    this.careTimer = every(this.clock, 100, () => this.care());
+    this.careTimer = every(this.options.clock, 100, () => this.care());
   }
 
   private async enterCluster(): Promise<void> {
-    if (this.current !== null) return;
+    if (this.replica !== null) return;
     try {
       await this.bootstrap.run();
       if (!this.stopping) this.openGroup();
@@ -314,23 +309,20 @@ export class Node {
   }
 
   private openGroup(): void {
-    const { host } = this.process;
     const { options } = this;
     const store = this.openLog();
     const { memberships, baseMembership } = store.recovered;
     const { nodes, voters } = memberships[memberships.length - 1]?.membership ?? baseMembership;
-    for (const node of Object.values(nodes)) {
-      this.firstAddresses.set(node.name, node.address);
-    }
-    this.current = host.open({
+    for (const node of Object.values(nodes)) this.firstAddresses.set(node.name, node.address);
+    this.replica = this.process.host.open({
       group: options.group,
       machine: this.replicated,
       store,
       raft: raftOptions(options, options.lease),
       compaction: "previous",
-      observer: new Observers([this.catchUp, ...this.eventLogs()]),
+      observer: this.observer(),
     });
-    if (voters.join() === this.process.directory.replicaId) this.current.step({ kind: "campaign" });
+    if (voters.join() === this.process.directory.replicaId) this.replica.step({ kind: "campaign" });
   }
 
   private caughtUp(caughtUp: CaughtUp): void {
@@ -339,10 +331,10 @@ export class Node {
     this.options.onCaughtUp?.(caughtUp);
   }
 
-  private eventLogs(): EventLog[] {
-    const { events: words, logger, heartbeatMs } = this.options;
-    if (words === undefined || !logger.enabled("info")) return [];
-    return [new EventLog({ logger, clock: this.clock, words, heartbeatMs })];
+  private observer(): ReplicaObserver {
+    const { events: words, logger, clock, heartbeatMs } = this.options;
+    if (words === undefined || !logger.enabled("info")) return this.catchUp;
+    return new EventLog({ logger, clock, words, heartbeatMs, inner: this.catchUp });
   }
 
   private async serveCommands(params: Packable): Promise<Packable> {
@@ -395,11 +387,6 @@ export class Node {
     }
   }
 
-  private addressOf(id: ReplicaId): string | undefined {
-    const node = this.current?.raft.membership.nodes[id];
-    return node === undefined ? undefined : this.dialAddresses(node)[0];
-  }
-
   /** Identities that are members no more are never listened to again. */
   private membershipCommitted(membership: Membership, previous: Membership): void {
     for (const id of Object.keys(previous.nodes)) {
@@ -413,24 +400,16 @@ export class Node {
     this.fatal(new TrilogError("superseded", `Cannot take part as ${this.options.name}: ${why}`));
   }
 
-  private lastCatchUp(): NodeStatus["caughtUp"] {
-    const { last } = this.catchUp;
-    if (last === null) return null;
-    const { entries, from, atMs } = last;
-    return { entries, from, agoMs: Math.max(0, Math.round(this.clock.monotonicMs() - atMs)) };
-  }
-
   /** Looks after joins, and after this node's own place in the membership. */
   private care(): void {
-    const replica = this.current;
+    const replica = this.replica;
     if (this.stopping || replica === null) return;
     raiseBeforeCommand(replica, this.foundedLevel);
     this.membership.tick();
     this.levels.tick();
     if (replica.raft.isRemoved) {
-      return this.endAsFormer(
-        "it was removed, or another identity took its place, while it was away",
-      );
+      const why = "it was removed, or another identity took its place, while it was away";
+      return this.endAsFormer(why);
     }
     const join = replica.isLeader ? this.membership.join.bind(this.membership) : undefined;
     void this.bootstrap.announce(replica.raft.membership, join);
@@ -442,7 +421,7 @@ export class Node {
     this.stopping = true;
     this.careTimer?.cancel();
     this.process.host.stop();
-    const isNeeded = this.current?.repair.canBeRebuilt === false;
+    const isNeeded = this.replica?.repair.canBeRebuilt === false;
     if (error.code === "corrupt" && hasPeers(this.options) && !isNeeded) {
       this.process.directory.close();
       try {

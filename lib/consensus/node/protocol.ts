@@ -40,16 +40,14 @@ const outcomeCodec: Codec<Outcome> = {
       ? [OutcomeKind.error, errorToWire(outcome)]
       : [OutcomeKind.answer, outcome],
   decode(packed, thing) {
-    if (!Array.isArray(packed) || packed.length !== 2) throw malformed(thing);
+    if (!Array.isArray(packed) || packed.length !== 2) {
+      throw new TrilogError("malformed", `Cannot decode ${thing}: it has no outcome`);
+    }
     const [kind, content] = packed;
     if (kind === OutcomeKind.answer) return content;
     return errorFromWire(readWireError(content));
   },
 };
-
-function malformed(thing: string): TrilogError {
-  return new TrilogError("malformed", `Cannot decode ${thing}: it has no outcome`);
-}
 
 export const outcomesCodec = record({
   outcomes: list(outcomeCodec),

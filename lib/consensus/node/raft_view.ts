@@ -1,7 +1,6 @@
 /** The state of one Raft group as one of its servers sees it, and what happened there lately. */
 
 import {
-  type Codec,
   type Decoded,
   flag,
   list,
@@ -60,18 +59,8 @@ export type RaftView = Decoded<typeof view>;
 
 const request = record({ group: token, after: whole });
 
-interface RaftViewMethod {
-  readonly name: string;
-  readonly request: Codec<Decoded<typeof request>>;
-  /** Null where the server has no replica of the group. */
-  readonly answer: Codec<RaftView | null>;
-}
-
-export const raftViewMethod: RaftViewMethod = {
-  name: "process.raft_view",
-  request,
-  answer: nullable(view),
-};
+/** The answer is null where the server has no replica of the group. */
+export const raftViewMethod = { name: "process.raft_view", request, answer: nullable(view) };
 
 /** What an entry says, by its group, kind, data and index; "" where there is nothing to say. */
 export type DescribeEntry = (
@@ -101,11 +90,8 @@ export function serveRaftView(
     const nowMs = options.clock.monotonicMs();
     const events = host.events.look(group, after);
     const words = mayRead(principal, group) ? describe : () => "";
-    return view.encode({
-      ...viewOf(replica, host, nowMs),
-      entries: newest(replica, words),
-      events,
-    });
+    const state = viewOf(replica, host, nowMs);
+    return view.encode({ ...state, entries: newest(replica, words), events });
   });
 }
 
@@ -115,17 +101,10 @@ function viewOf(
   nowMs: number,
 ): Omit<RaftView, "entries" | "events"> {
   const status = replica.status();
-  const { id, role, term, vote, leader, commit, applied, synced, membership } = status;
+  const { membership } = status;
   const last = status.last.index;
   return {
-    id,
-    role,
-    term,
-    vote,
-    leader,
-    commit,
-    applied,
-    synced,
+    ...status,
     last,
     first: status.firstIndex,
     quiescent: replica.quiescent,
@@ -135,11 +114,7 @@ function viewOf(
     timerMs: Math.max(0, Math.min(Math.round(status.nextDeadlineMs - nowMs), 1e9)),
     voters: membership.voters,
     learners: membership.learners,
-    nodes: Object.entries(membership.nodes).map(([id, { name, address }]) => ({
-      id,
-      name,
-      address,
-    })),
+    nodes: Object.entries(membership.nodes).map(([id, node]) => ({ id, ...node })),
     progress: status.progress.map((other) => {
       const { id, match, state } = other;
       // The beats of a process say nothing of those of its replicas that are awake.

@@ -9,18 +9,12 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 
-interface Waiting {
-  readonly timer: Timer;
-  resolve(sequence: number): void;
-}
-
 export class SessionWindow {
   private last = 0;
   /** Numbers in use. A set keeps the order of insertion, so its first is the lowest. */
   private readonly used = new Set<number>();
-  /** A map keeps the order of arrival, and a command that times out is removed in constant time. */
-  private readonly waiting = new Map<number, Waiting>();
-  private arrivals = 0;
+  /** With their timers, in order of arrival; one that times out is removed in constant time. */
+  private readonly waiting = new Map<(sequence: number) => void, Timer>();
 
   /** `size`: the most numbers from the lowest in use to the newest, both included. */
   constructor(
@@ -41,23 +35,21 @@ export class SessionWindow {
   async take(endMs: number): Promise<number> {
     if (this.waiting.size === 0 && this.hasRoom()) return this.next();
     return await new Promise((resolve, reject) => {
-      const arrival = ++this.arrivals;
       const timer = this.clock.after(Math.max(0, endMs - this.clock.monotonicMs()), () => {
-        this.waiting.delete(arrival);
-        reject(
-          new TrilogError("overloaded", "Cannot run command: too many others of this node wait"),
-        );
+        this.waiting.delete(resolve);
+        const state = "too many others of this node wait";
+        reject(new TrilogError("overloaded", `Cannot run command: ${state}`));
       });
-      this.waiting.set(arrival, { timer, resolve });
+      this.waiting.set(resolve, timer);
     });
   }
 
   /** The number's command has its answer, or its caller has given up. */
   release(sequence: number): void {
     this.used.delete(sequence);
-    for (const [arrival, { timer, resolve }] of this.waiting) {
+    for (const [resolve, timer] of this.waiting) {
       if (!this.hasRoom()) return;
-      this.waiting.delete(arrival);
+      this.waiting.delete(resolve);
       timer.cancel();
       resolve(this.next());
     }

@@ -6,7 +6,7 @@
  */
 
 import { concatBytes } from "../../base/bytes.ts";
-import { binary, type Codec, type Decoded, list, record, whole } from "../../base/codec.ts";
+import { binary, type Decoded, list, packed, record, whole } from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { mix, mixOf, mixValue } from "../../base/mix.ts";
@@ -20,6 +20,7 @@ const CommandKind = {
   open: 0,
   /** One command; written before there were batches. */
   runOne: 1,
+  /** Applied where a log has it; no node proposes it. */
   close: 2,
   invitation: 3,
   runBatch: 4,
@@ -45,10 +46,6 @@ export type SessionRequest = Decoded<typeof requestCodec>;
 
 export function openSessionCommand(): Uint8Array {
   return pack([CommandKind.open, null]);
-}
-
-export function closeSessionCommand(session: SessionId): Uint8Array {
-  return pack([CommandKind.close, session]);
 }
 
 /** Makes or ends an invitation; `content` is made by `invitations.ts`. */
@@ -93,23 +90,21 @@ export function describeSessionCommand(
   return `${commands.map(describe).join("; ")} (session ${session}, request ${sequence})`;
 }
 
-/**
- * What a session answer holds. Throws `session_expired`, `stale_sequence`, `overloaded` or
- * `malformed` when the command was refused before it reached the machine.
- */
+/** Why a command was refused before it reached the machine. */
+const REFUSALS = {
+  session_expired: "its session is forgotten",
+  stale_sequence: "its answer is forgotten",
+  overloaded: "too many answers are not fetched",
+  malformed: "not a session command",
+} as const;
+type Refusal = keyof typeof REFUSALS;
+
+/** What a session answer holds; throws its refusal. */
 function contentOf(answer: Packable): Packable {
   const [kind, content] = answer as readonly [number, Packable];
   if (kind === AnswerKind.done) return content;
-  switch (content) {
-    case "session_expired":
-      throw new TrilogError("session_expired", "Cannot run command: its session is forgotten");
-    case "stale_sequence":
-      throw new TrilogError("stale_sequence", "Cannot run command: its answer is forgotten");
-    case "overloaded":
-      throw new TrilogError("overloaded", "Cannot run command: too many answers are not fetched");
-    default:
-      throw new TrilogError("malformed", "Cannot run command: not a session command");
-  }
+  const code = Object.hasOwn(REFUSALS, `${content}`) ? content as Refusal : "malformed";
+  throw new TrilogError(code, `Cannot run command: ${REFUSALS[code]}`);
 }
 
 /** The machine's answers to the commands of a {@link SessionRequest}; throws a refusal of it. */
@@ -122,9 +117,6 @@ export function openedSession(answer: Packable): SessionId {
   return whole.decode(contentOf(answer), "session");
 }
 
-/** Answers are the machine's own: they are not looked into here. */
-const anything: Codec<Packable> = { encode: (value) => value, decode: (packed) => packed };
-
 interface Session {
   /** Answers below this sequence are forgotten; a request below it is `stale_sequence`. */
   lowest: number;
@@ -134,7 +126,7 @@ interface Session {
 const sessionCodec = record({
   id: whole,
   lowest: whole,
-  answers: list(record({ sequence: whole, answers: list(anything) })),
+  answers: list(record({ sequence: whole, answers: list(packed) })),
 });
 /** Up to version 2 a request had one command, and its answer was stored as bytes. */
 const olderSessionCodec = record({
@@ -164,29 +156,18 @@ export class SessionMachine implements StateMachine {
   ) {}
 
   apply(command: Uint8Array, context: ApplyContext): Packable {
-    let decoded: Packable;
     try {
-      decoded = unpack(command);
-    } catch {
-      return refused("malformed");
-    }
-    if (!Array.isArray(decoded) || decoded.length !== 2) return refused("malformed");
-    const [kind, content] = decoded;
-    try {
-      switch (kind) {
-        case CommandKind.open:
-          return this.open(context);
-        case CommandKind.close:
-          return this.close(content);
-        case CommandKind.invitation:
-          return this.invite(content, context);
-        case CommandKind.runOne:
-          return this.runOne(content, context);
-        case CommandKind.runBatch:
-          return this.runBatch(requestCodec.decode(content, "session request"), context);
-        default:
-          return refused("malformed");
-      }
+      const decoded = unpack(command);
+      if (!Array.isArray(decoded) || decoded.length !== 2) return refused("malformed");
+      const [kind, content] = decoded;
+      const request = requestOf(kind, content);
+      if (request !== null) return this.runBatch(request, context);
+      if (kind === CommandKind.open) return this.open(context);
+      if (kind === CommandKind.invitation) {
+        this.invitations.apply(binary.decode(content, "invitation"), context.timeMs);
+      } else if (kind === CommandKind.close && typeof content === "number") this.end(content);
+      else return refused("malformed");
+      return done(null);
     } catch (error) {
       if (error instanceof TrilogError && error.code === "malformed") return refused("malformed");
       throw error;
@@ -273,7 +254,7 @@ export class SessionMachine implements StateMachine {
       lowest,
       answers: new Map(answers.map(({ sequence, answers }) => [sequence, answers])),
     }]));
-    this.answerCount = [...this.sessions.values()].reduce((sum, one) => sum + countOf(one), 0);
+    this.answerCount = 0;
     this.requestsSum = 0;
     for (const [id, { answers }] of this.sessions) {
       for (const [sequence, answer] of answers) this.sumUp(id, sequence, answer, 1);
@@ -284,22 +265,6 @@ export class SessionMachine implements StateMachine {
     this.sessions.set(context.index, { lowest: 1, answers: new Map() });
     if (this.sessions.size > this.maxSessions) this.evictOldest();
     return done(context.index);
-  }
-
-  private invite(content: Packable, context: ApplyContext): Packable {
-    this.invitations.apply(binary.decode(content, "invitation"), context.timeMs);
-    return done(null);
-  }
-
-  private close(session: Packable): Packable {
-    if (typeof session !== "number") return refused("malformed");
-    this.end(session);
-    return done(null);
-  }
-
-  private runOne(content: Packable, context: ApplyContext): Packable {
-    const { command, ...request } = oneCommandCodec.decode(content, "session request");
-    return this.runBatch({ ...request, commands: [command] }, context);
   }
 
   /** Carries out the commands in their order, unless the session remembers their answers. */
@@ -316,7 +281,6 @@ export class SessionMachine implements StateMachine {
     if (session.answers.size >= limits.sessionAnswers) return refused("overloaded");
     const answers = commands.map((command) => this.machine.apply(command, context));
     session.answers.set(sequence, answers);
-    this.answerCount += answers.length;
     this.sumUp(id, sequence, answers, 1);
     while (this.answerCount > limits.sessionsAnswers && this.sessions.size > 1) this.evictOldest();
     return done(answers);
@@ -329,7 +293,6 @@ export class SessionMachine implements StateMachine {
     for (const [sequence, answers] of session.answers) {
       if (sequence >= lowest) continue;
       session.answers.delete(sequence);
-      this.answerCount -= answers.length;
       this.sumUp(id, sequence, answers, -1);
     }
   }
@@ -342,29 +305,20 @@ export class SessionMachine implements StateMachine {
   private end(id: SessionId): void {
     const session = this.sessions.get(id);
     if (session === undefined) return;
-    this.answerCount -= countOf(session);
     for (const [sequence, answer] of session.answers) this.sumUp(id, sequence, answer, -1);
     this.sessions.delete(id);
   }
 
+  /** Counts a request in or out. */
   private sumUp(id: SessionId, sequence: number, answers: readonly Packable[], sign: 1 | -1) {
+    this.answerCount += sign * answers.length;
     const sum = mixValue(mix(id, sequence), answers);
     this.requestsSum = (this.requestsSum + sign * sum) | 0;
   }
 }
 
-function countOf({ answers }: Session): number {
-  let count = 0;
-  for (const one of answers.values()) count += one.length;
-  return count;
-}
-
-function* chained(
-  first: Iterable<Uint8Array>,
-  second: Iterable<Uint8Array>,
-): Generator<Uint8Array, void, void> {
-  yield* first;
-  yield* second;
+function* chained(...streams: readonly Iterable<Uint8Array>[]): Generator<Uint8Array, void, void> {
+  for (const stream of streams) yield* stream;
 }
 
 /** The first version is no stream, and judged where it is restored. */
@@ -378,16 +332,14 @@ function knownReader(parts: Iterable<Uint8Array>): StateReader {
 }
 
 function unknownVersion(version: number): TrilogError {
-  return new TrilogError(
-    "unsupported_version",
-    `Cannot restore sessions: snapshot version ${version} is not known here`,
-  );
+  const state = `snapshot version ${version} is not known here`;
+  return new TrilogError("unsupported_version", `Cannot restore sessions: ${state}`);
 }
 
 function done(answer: Packable): Packable {
   return [AnswerKind.done, answer];
 }
 
-function refused(code: string): Packable {
+function refused(code: Refusal): Packable {
   return [AnswerKind.refused, code];
 }

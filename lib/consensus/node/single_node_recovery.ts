@@ -7,7 +7,6 @@
  * the cluster's id (the bank, the key-value store), the cluster is a new one as well, so that not
  * even a handshake with an old member succeeds. The managers' cluster keeps its id, since the
  * brokers' data is bound to it.
-
  *
  * After a crash behind each step, in the order on the disk:
  * - the log is copied under a temporary name: the node as before; the next attempt removes the copy
@@ -17,8 +16,9 @@
  * - new identity stored, old members superseded: alone in the new cluster; old members are refused
  */
 
-import { TrilogError } from "../../base/errors.ts";
-import type { LogId, Membership } from "../raft/types.ts";
+import { type ErrorCode, TrilogError } from "../../base/errors.ts";
+import { NO_MEMBERS } from "../raft/membership.ts";
+import type { Membership } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
 import { listGroups } from "../storage/groups.ts";
 import { DataDirectory, type Identity, readIdentity } from "../storage/identity.ts";
@@ -75,19 +75,14 @@ export function readStoredNode(disk: Disk): StoredNode {
   const { identity, groups, faults } = inspectDirectory(disk);
   const fault = [...faults, ...groups.flatMap((group) => group.faults)]
     .find(({ harmless }) => !harmless);
-  if (fault !== undefined) throw refused("corrupt", `${fault.file}: ${fault.problem}`);
-  if (identity === null || identity.cluster === null) {
-    throw refused("invalid_argument", "it belongs to no cluster");
-  }
+  if (fault !== undefined) throw refused(`${fault.file}: ${fault.problem}`, "corrupt");
+  if (identity === null || identity.cluster === null) throw refused("it belongs to no cluster");
   const [found] = groups;
   if (groups.some((group) => group.identity?.group.startsWith("p/"))) {
-    throw refused(
-      "invalid_argument",
-      "it is a broker's, whose partitions are recovered one by one",
-    );
+    throw refused("it is a broker's, whose partitions are recovered one by one");
   }
   if (groups.length !== 1 || found.identity === null || found.log === null) {
-    throw refused("invalid_argument", "it does not hold the log of one node");
+    throw refused("it does not hold the log of one node");
   }
   return { identity, group: found.identity, directory: found.directory, log: found.log };
 }
@@ -122,7 +117,7 @@ export async function recoverSingleNode(
     // Storing it is what this is for: from here on the directory is another node's.
     const { hasUnstored } = new DataDirectory(disk, lock, identity);
     if (hasUnstored) {
-      throw refused("disk_full", "no space left for its new identity: free some, and do it again");
+      throw refused("no space left for its new identity: free some, and do it again", "disk_full");
     }
     disk.remove(joinPath(setAside, UNFINISHED_RECOVERY_FILE));
     disk.syncDirectory(setAside);
@@ -134,12 +129,9 @@ export async function recoverSingleNode(
 
 function aloneIn({ identity, log }: StoredNode, replicaId: string): Membership {
   const known = log.membership.nodes[identity.replicaId];
-  if (known === undefined) {
-    throw refused("invalid_argument", "its log does not have it as a member");
-  }
+  if (known === undefined) throw refused("its log does not have it as a member");
   const node = { name: identity.name, address: known.address };
-  const noOthers = { outgoing: [], learners: [], learnersNext: [] };
-  return { voters: [replicaId], ...noOthers, nodes: { [replicaId]: node } };
+  return { ...NO_MEMBERS, voters: [replicaId], nodes: { [replicaId]: node } };
 }
 
 function successor(
@@ -172,12 +164,8 @@ async function copyGroup(
   disk.makeDirectory(copy);
   const old = { identity: node.group, directory: node.directory };
   const from = openSegmentLog(disk, { ...old, bootstrap: null, segmentBytes });
-  const next = { identity: group, directory: copy };
-  const to = openSegmentLog(disk, {
-    ...next,
-    bootstrap: firstMembership(from, membership),
-    segmentBytes,
-  });
+  const bootstrap = firstMembership(from, membership);
+  const to = openSegmentLog(disk, { identity: group, directory: copy, bootstrap, segmentBytes });
   await copyLog(from, to, {
     membership,
     term: 0,
@@ -232,10 +220,9 @@ function undoUnfinished(disk: Disk): void {
 
 /** The entries of the node's log behind its commit index. */
 export function uncertainEntries({ log: { last, hardState } }: StoredNode): number {
-  const { index }: LogId = last;
-  return Math.max(0, index - hardState.commit);
+  return Math.max(0, last.index - hardState.commit);
 }
 
-function refused(code: "corrupt" | "invalid_argument" | "disk_full", state: string): TrilogError {
+function refused(state: string, code: ErrorCode = "invalid_argument"): TrilogError {
   return new TrilogError(code, `Cannot recover node: ${state}`);
 }

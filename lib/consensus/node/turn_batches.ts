@@ -6,6 +6,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
+import { oncePerTurn } from "../../base/periodic.ts";
 
 /** What became of one command or question: the machine's answer, or why there is none. */
 export type Outcome = Packable | TrilogError;
@@ -46,7 +47,7 @@ export class TurnBatches {
   /** The batches that still take more, by the stretch of their deadlines. */
   private open = new Map<number, Batch>();
   private full: Batch[] = [];
-  private scheduled = false;
+  private readonly flushSoon: () => void;
   /** Batches that were sent and have no outcomes yet. */
   private underWay = 0;
 
@@ -54,7 +55,9 @@ export class TurnBatches {
     private readonly clock: Clock,
     private readonly limits: BatchLimits,
     private readonly run: Run,
-  ) {}
+  ) {
+    this.flushSoon = oncePerTurn(clock, () => this.flush());
+  }
 
   /** The outcomes in the order of `contents`; never rejects. `endMs`: monotonic milliseconds. */
   add(contents: readonly Uint8Array[], endMs: number): Promise<readonly Outcome[]> {
@@ -110,15 +113,11 @@ export class TurnBatches {
       this.open.set(stretch, batch);
     }
     batch.endMs = Math.min(batch.endMs, endMs);
-    if (!this.scheduled) {
-      this.scheduled = true;
-      this.clock.nextTurn(() => this.flush());
-    }
+    this.flushSoon();
     return batch;
   }
 
   private flush(): void {
-    this.scheduled = false;
     const batches = [...this.full, ...this.open.values()];
     this.full = [];
     // A map that is cleared keeps all its later contents from V8's collector of young objects.

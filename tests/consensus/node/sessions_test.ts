@@ -4,7 +4,6 @@ import { limits } from "../../../lib/base/limits.ts";
 import { pack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
-  closeSessionCommand,
   commandsOf,
   describeSessionCommand,
   openedSession,
@@ -135,7 +134,7 @@ Deno.test("an unknown, closed or evicted session is refused and nothing is execu
   log.open();
   assertEquals(codeOf(() => log.run(second, 1, "x")), "session_expired");
   assertEquals(log.run(first, 2, "b"), "ab", "the least recently used one was evicted");
-  log.apply(closeSessionCommand(first));
+  log.apply(pack([2, first]));
   assertEquals(codeOf(() => log.run(first, 3, "x")), "session_expired");
 });
 
