@@ -52,34 +52,15 @@ Deno.test("bytes that share a buffer are zeros at first and never each other's",
 
 Deno.test("names are letters, digits, dots, underscores and dashes, and never a path", () => {
   for (const name of ["a", "A-1.b_c", "x".repeat(249), "..."]) assert(isValidName(name), name);
-  const wrong = [
-    "",
-    ".",
-    "..",
-    "a/b",
-    "../x",
-    "a b",
-    "ä",
-    "a\n",
-    "\u0000",
-    "x".repeat(250),
-    7,
-    null,
-  ];
+  const wrong = ["", ".", "..", "a/b", "../x", "a b", "ä", "a\n", "\0", "x".repeat(250), 7, null];
   for (const name of wrong) assert(!isValidName(name), String(name));
 });
 
 Deno.test("an error keeps its code, retryable bit and leader over the wire", () => {
-  const error = new TrilogError("not_leader", "Cannot serve g: not its leader", {
-    leader: "127.0.0.1:1",
-  });
-  const copy = errorFromWire(errorToWire(error));
-  assertEquals([copy.code, copy.message, copy.retryable, copy.leader], [
-    "not_leader",
-    "Cannot serve g: not its leader",
-    true,
-    "127.0.0.1:1",
-  ]);
+  const [message, leader] = ["Cannot serve g: not its leader", "127.0.0.1:1"];
+  const copy = errorFromWire(errorToWire(new TrilogError("not_leader", message, { leader })));
+  assertEquals([copy.code, copy.message], ["not_leader", message]);
+  assertEquals([copy.retryable, copy.leader], [true, leader]);
 });
 
 Deno.test("a server's own closed client ends its loops, and not those of its callers", () => {

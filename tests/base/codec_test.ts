@@ -12,15 +12,9 @@ import {
 } from "../../lib/base/codec.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { pack, type Packable, unpack } from "../../lib/base/msgpack.ts";
+import { throwsWith } from "../refusals.ts";
 
-interface Sample {
-  readonly id: string;
-  readonly size: number;
-  readonly mode: "fast" | "safe";
-  readonly parts: readonly (Uint8Array | null)[];
-  readonly open: boolean;
-}
-const sample = record<Sample>({
+const sample = record({
   id: name,
   size: whole,
   mode: word("fast", "safe"),
@@ -30,13 +24,13 @@ const sample = record<Sample>({
 const packed: readonly Packable[] = ["a", 7, "safe", [new Uint8Array([1]), null], true];
 
 Deno.test("a record travels as an array of its fields and returns equal", () => {
-  const value: Sample = {
+  const value = {
     id: "a",
     size: 7,
     mode: "safe",
-    parts: [new Uint8Array([1]), null],
+    parts: [Uint8Array.of(1), null],
     open: true,
-  };
+  } as const;
   assertEquals(sample.encode(value), packed);
   assertEquals(sample.decode(unpack(pack(sample.encode(value))), "sample"), value);
 });
@@ -64,8 +58,7 @@ Deno.test("whatever is not exactly the described shape is malformed and names th
     [["a", 1, "safe", [], 1], "open"],
   ];
   for (const [value, part] of cases) {
-    const error = assertThrows(() => sample.decode(value, "sample"), TrilogError, part);
-    assertEquals(error.code, "malformed");
+    throwsWith("malformed", () => sample.decode(value, "sample"), part);
   }
 });
 

@@ -1,33 +1,23 @@
 import { encode as libraryEncode } from "@msgpack/msgpack";
 import { assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
+import { existsSync } from "@std/fs";
 import { decode as witnessDecode, encode as witnessEncode } from "@std/msgpack";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { limits } from "../../lib/base/limits.ts";
 import { pack, type Packable, packBriefly, packShared, unpack } from "../../lib/base/msgpack.ts";
 import { Prng } from "../../lib/base/prng.ts";
+import { throwsWith } from "../refusals.ts";
 
-const SUITE = new URL("../../../shared/data/msgpack/msgpack-test-suite.json", import.meta.url);
+const SUITE = `${import.meta.dirname}/../../../shared/data/msgpack/msgpack-test-suite.json`;
 
 type Case = Record<string, unknown> & { msgpack: string[] };
 
-function readSuite(): Record<string, Case[]> | null {
-  try {
-    return JSON.parse(Deno.readTextFileSync(SUITE));
-  } catch (thrown) {
-    if (thrown instanceof Deno.errors.NotFound) return null;
-    throw thrown;
-  }
-}
-
 function bytesOf(hex: string): Uint8Array {
-  const parts = hex === "" ? [] : hex.split("-");
-  return new Uint8Array(parts.map((part) => parseInt(part, 16)));
+  return Uint8Array.fromHex(hex.replaceAll("-", ""));
 }
 
 function refuses(bytes: Uint8Array | number[], state: string, maxValues?: number): void {
-  const input = bytes instanceof Uint8Array ? bytes : new Uint8Array(bytes);
-  const error = assertThrows(() => unpack(input, maxValues), TrilogError, state);
-  assertEquals(error.code, "malformed");
+  throwsWith("malformed", () => unpack(new Uint8Array(bytes), maxValues), state);
 }
 
 /** What a case of the suite decodes to here, or undefined where it must be refused. */
@@ -42,15 +32,14 @@ function expectedOf(test: Case): Packable | undefined {
   return test[kind] as Packable;
 }
 
-const suite = readSuite();
-
 Deno.test({
   name: "every encoding of the MessagePack test suite is read right or refused",
-  ignore: suite === null,
+  ignore: !existsSync(SUITE),
   fn: () => {
+    const suite: Record<string, Case[]> = JSON.parse(Deno.readTextFileSync(SUITE));
     let read = 0;
     let refused = 0;
-    for (const test of Object.values(suite!).flat()) {
+    for (const test of Object.values(suite).flat()) {
       const expected = expectedOf(test);
       for (const hex of test.msgpack) {
         if (expected === undefined) {
@@ -130,10 +119,6 @@ Deno.test("binary is a view into what it was decoded from", () => {
   const bytes = pack([1, new Uint8Array([5, 6])]);
   const [, binary] = unpack(bytes) as [number, Uint8Array];
   assertEquals(binary.buffer === bytes.buffer, true);
-});
-
-Deno.test("a shared packing is the same bytes, until the next one", () => {
-  assertEquals(packShared([1, "two"]).slice(), pack([1, "two"]));
 });
 
 Deno.test("a whole number that a double cannot hold exactly is refused", () => {

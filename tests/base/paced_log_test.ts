@@ -1,7 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { createLogger, type LogLevel } from "../../lib/base/logger.ts";
 import { LINE_PERIOD_MS, PacedLog } from "../../lib/base/paced_log.ts";
-import { sleep } from "../../lib/base/clock.ts";
 import { VirtualClock } from "../virtual_time.ts";
 
 function paced(level: LogLevel): { log: PacedLog; lines: string[]; clock: VirtualClock } {
@@ -16,10 +15,10 @@ Deno.test("the first event is written at once, those of the next second as one l
   const { log, lines, clock } = paced("info");
   for (let at = 1; at <= 5; at += 1) log.write("sent", () => ({ at }));
   assertEquals(lines, ["info  sent at=1"]);
-  await clock.settle(sleep(clock, LINE_PERIOD_MS + 1));
+  await clock.run(LINE_PERIOD_MS + 1);
   assertEquals(lines.slice(1), ["info  sent at=5 count=4"]);
   log.write("sent", () => ({ at: 6 }));
-  await clock.settle(sleep(clock, 3 * LINE_PERIOD_MS));
+  await clock.run(3 * LINE_PERIOD_MS);
   assertEquals(lines.slice(2), ["info  sent at=6"]);
   assertEquals(clock.pendingTimers, 0, "a quiet kind costs nothing");
 });

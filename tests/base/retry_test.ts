@@ -1,37 +1,9 @@
 /** Every sequence of outcomes up to a length, against a model that is a plain loop over a list. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import type { Clock, Timer } from "../../lib/base/clock.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { gaveUp, Retry, within } from "../../lib/base/retry.ts";
-
-/** Time passes only where code waits for it, and at once. */
-class EagerClock implements Clock {
-  private nowMs = 500;
-
-  monotonicMs(): number {
-    return this.nowMs;
-  }
-
-  wallMs(): number {
-    return this.nowMs;
-  }
-
-  after(delayMs: number, run: () => void): Timer {
-    this.nowMs += delayMs;
-    // Work that is done already comes first.
-    queueMicrotask(() => queueMicrotask(run));
-    return { cancel: () => {} };
-  }
-
-  nextTurn(run: () => void): void {
-    queueMicrotask(run);
-  }
-
-  pass(ms: number): void {
-    this.nowMs += ms;
-  }
-}
+import { EagerClock } from "./eager_clock.ts";
 
 /** What an attempt comes to; all but `answer` are failures. */
 const outcomes = {
@@ -83,7 +55,7 @@ async function run(
     assertEquals(leftMs, TIME_MS - spentMs, "the time that is left");
     const error = outcomes[sequence[attempts] ?? "answer"];
     attempts += 1;
-    clock.pass(ATTEMPT_MS);
+    clock.nowMs += ATTEMPT_MS;
     return error === null ? Promise.resolve(attempts) : Promise.reject(error);
   }, (error) => error.retryable ? pauseMs : null);
   const error = ending.kind === "answered" ? null : ending.error;

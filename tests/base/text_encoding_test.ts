@@ -1,7 +1,8 @@
-import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assertEquals, assertThrows } from "@std/assert";
 import { concatBytes, utf8 } from "../../lib/base/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { fileText, isUtf16, textChunks } from "../../lib/base/text_encoding.ts";
+import { rejectsWith } from "../refusals.ts";
 
 const MARK = new Uint8Array([0xef, 0xbb, 0xbf]);
 
@@ -38,8 +39,7 @@ Deno.test("UTF-16 is refused by name", async () => {
     const bytes = new Uint8Array([...mark, 0x61, 0]);
     const state = "it is UTF-16, and UTF-8 is needed";
     for (const size of [1, 4]) {
-      const error = await assertRejects(() => textOfChunks(bytes, size), TrilogError, state);
-      assertEquals(error.code, "malformed");
+      await rejectsWith("malformed", () => textOfChunks(bytes, size), state);
     }
     assertThrows(() => fileText(bytes, "f", "usage"), TrilogError, `Cannot read f: ${state}`);
   }

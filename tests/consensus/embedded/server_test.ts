@@ -1,6 +1,5 @@
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import {
   type ApplyMessage,
@@ -12,6 +11,7 @@ import {
 } from "../../../lib/consensus/embedded/mod.ts";
 import { decodeState, encodeRecord } from "../../../lib/consensus/embedded/wire.ts";
 import { play, type World } from "../../scenarios/world.ts";
+import { throwsWith } from "../../refusals.ts";
 
 /** Three servers by hand: the test sees every message and writes every callback. */
 class Trio {
@@ -64,35 +64,37 @@ class Trio {
   }
 }
 
-async function inVirtualTime(run: (trio: Trio) => Promise<void>): Promise<void> {
-  await play({ name: "module", run: (world) => run(new Trio(world)) }, 1, false);
+/** Declares a test on virtual time. */
+function test(name: string, run: (trio: Trio) => Promise<unknown>): void {
+  const scenario = { name: "module", run: async (world: World) => void await run(new Trio(world)) };
+  Deno.test(name, async () => void await play(scenario, 1, false));
 }
 
-function assertCode(run: () => unknown, code: string): void {
-  assertEquals(assertThrows(run, TrilogError).code, code);
+/** The same where all three run, and one leads. */
+function ledTest(name: string, run: (led: { trio: Trio; leader: number }) => unknown): void {
+  test(name, async (trio) => await run({ trio, leader: await trio.startAll().leader() }));
 }
 
-Deno.test("commands alone are numbered: no leader's no-op takes a number", () =>
-  inVirtualTime(async (trio) => {
-    trio.startAll();
-    const lines: string[] = [];
-    for (let round = 1; round <= 4; round += 1) {
-      const leader = await trio.leader();
-      const { index, isLeader } = trio.servers[leader].start(utf8(`c${round}`));
-      assertEquals([index, isLeader], [round, true]);
-      lines.push(`${round} command c${round}`);
-      await trio.everywhere(lines);
-      const kept = trio.applied[leader];
-      trio.start(leader);
-      await trio.until(() => trio.applied[leader].length === kept.length);
-    }
-    const positions = decodeState(trio.persisters[0].readState()).log.last.index;
-    assert(positions >= 8, "each of the four leaders appended a no-op");
-  }));
+test("commands alone are numbered: no leader's no-op takes a number", async (trio) => {
+  trio.startAll();
+  const lines: string[] = [];
+  for (let round = 1; round <= 4; round += 1) {
+    const leader = await trio.leader();
+    const { index, isLeader } = trio.servers[leader].start(utf8(`c${round}`));
+    assertEquals([index, isLeader], [round, true]);
+    lines.push(`${round} command c${round}`);
+    await trio.everywhere(lines);
+    const kept = trio.applied[leader];
+    trio.start(leader);
+    await trio.until(() => trio.applied[leader].length === kept.length);
+  }
+  const positions = decodeState(trio.persisters[0].readState()).log.last.index;
+  assert(positions >= 8, "each of the four leaders appended a no-op");
+});
 
-Deno.test("commands started in one turn get consecutive numbers and travel in one call each way", () =>
-  inVirtualTime(async (trio) => {
-    const leader = await trio.startAll().leader();
+ledTest(
+  "commands started in one turn get consecutive numbers and travel in one call each way",
+  async ({ trio, leader }) => {
     trio.servers[leader].start(utf8("first"));
     await trio.everywhere(["1 command first"]);
     const before = trio.network.calls;
@@ -100,59 +102,58 @@ Deno.test("commands started in one turn get consecutive numbers and travel in on
     assertEquals(indexes, Array.from({ length: 50 }, (_, at) => at + 2));
     await trio.until(() => trio.applied[leader].length === 51);
     assert(trio.network.calls - before <= 4, "a call to each follower, and perhaps a heartbeat");
-  }));
+  },
+);
 
-Deno.test("a service may start commands and take snapshots while it applies", () =>
-  inVirtualTime(async (trio) => {
-    trio.onApply = (id, { kind, index }) => {
-      if (kind === "snapshot") return;
-      if (index < 20) trio.servers[id].start(utf8(`after ${index}`));
-      if (index % 5 === 0) trio.servers[id].snapshot(index, utf8(`up to ${index}`));
-    };
-    const leader = await trio.startAll().leader();
-    trio.servers[leader].start(utf8("after 0"));
-    const lines = Array.from({ length: 20 }, (_, at) => `${at + 1} command after ${at}`);
-    await trio.everywhere(lines);
-    for (const persister of trio.persisters) {
-      assertEquals(textOf(persister.readSnapshot()), "up to 20");
-      assertEquals(decodeState(persister.readState()).log.entries.length, 0);
-    }
-  }));
+test("a service may start commands and take snapshots while it applies", async (trio) => {
+  trio.onApply = (id, { kind, index }) => {
+    if (kind === "snapshot") return;
+    if (index < 20) trio.servers[id].start(utf8(`after ${index}`));
+    if (index % 5 === 0) trio.servers[id].snapshot(index, utf8(`up to ${index}`));
+  };
+  const leader = await trio.startAll().leader();
+  trio.servers[leader].start(utf8("after 0"));
+  const lines = Array.from({ length: 20 }, (_, at) => `${at + 1} command after ${at}`);
+  await trio.everywhere(lines);
+  for (const persister of trio.persisters) {
+    assertEquals(textOf(persister.readSnapshot()), "up to 20");
+    assertEquals(decodeState(persister.readState()).log.entries.length, 0);
+  }
+});
 
-Deno.test("a service may go on changing the bytes that it gave and was given", () =>
-  inVirtualTime(async (trio) => {
-    // Each service keeps one byte, the sum of all commands, and never another array.
-    const sums: Uint8Array[] = [0, 1, 2].map(() => new Uint8Array(1));
-    trio.onApply = (id, message) => {
-      if (message.kind === "snapshot") sums[id] = message.snapshot;
-      else {
-        sums[id][0] += message.command[0];
-        message.command[0] = 99;
-        if (message.index % 4 === 2) trio.servers[id].snapshot(message.index, sums[id]);
-      }
-    };
-    trio.start(0);
-    trio.start(1);
-    const leader = await trio.leader();
-    const command = new Uint8Array(1);
-    for (let number = 1; number <= 9; number += 1) {
-      command[0] = number;
-      trio.servers[leader].start(command);
+test("a service may go on changing the bytes that it gave and was given", async (trio) => {
+  // Each service keeps one byte, the sum of all commands, and never another array.
+  const sums: Uint8Array[] = [0, 1, 2].map(() => new Uint8Array(1));
+  trio.onApply = (id, message) => {
+    if (message.kind === "snapshot") sums[id] = message.snapshot;
+    else {
+      sums[id][0] += message.command[0];
+      message.command[0] = 99;
+      if (message.index % 4 === 2) trio.servers[id].snapshot(message.index, sums[id]);
     }
-    await trio.until(() => trio.applied[leader].length === 9);
-    trio.start(2);
-    await trio.until(() => sums[2][0] >= 45);
-    for (const id of [0, 1, 2, 0, 1, 2]) {
-      sums[id] = new Uint8Array(1);
-      trio.start(id);
-      await trio.world.sleep(3000);
-    }
-    assertEquals(sums.map(([sum]) => sum), [45, 45, 45]);
-  }));
+  };
+  trio.start(0);
+  trio.start(1);
+  const leader = await trio.leader();
+  const command = new Uint8Array(1);
+  for (let number = 1; number <= 9; number += 1) {
+    command[0] = number;
+    trio.servers[leader].start(command);
+  }
+  await trio.until(() => trio.applied[leader].length === 9);
+  trio.start(2);
+  await trio.until(() => sums[2][0] >= 45);
+  for (const id of [0, 1, 2, 0, 1, 2]) {
+    sums[id] = new Uint8Array(1);
+    trio.start(id);
+    await trio.world.sleep(3000);
+  }
+  assertEquals(sums.map(([sum]) => sum), [45, 45, 45]);
+});
 
-Deno.test("a new life applies the snapshot first, then the commands after it", () =>
-  inVirtualTime(async (trio) => {
-    const leader = await trio.startAll().leader();
+ledTest(
+  "a new life applies the snapshot first, then the commands after it",
+  async ({ trio, leader }) => {
     for (const text of ["a", "b", "c", "d"]) trio.servers[leader].start(utf8(text));
     await trio.until(() => trio.applied.every((own) => own.length === 4));
     trio.servers[0].snapshot(2, utf8("ab"));
@@ -161,11 +162,12 @@ Deno.test("a new life applies the snapshot first, then the commands after it", (
     trio.start(0);
     await trio.until(() => trio.applied[0].length === 3);
     assertEquals(trio.applied[0], ["2 snapshot ab", "3 command c", "4 command d"]);
-  }));
+  },
+);
 
-Deno.test("a server that missed what is compacted gets the snapshot, and counts on from there", () =>
-  inVirtualTime(async (trio) => {
-    const leader = await trio.startAll().leader();
+ledTest(
+  "a server that missed what is compacted gets the snapshot, and counts on from there",
+  async ({ trio, leader }) => {
     const late = (leader + 1) % 3;
     const cut = (enabled: boolean) => {
       for (const other of [0, 1, 2]) {
@@ -184,137 +186,123 @@ Deno.test("a server that missed what is compacted gets the snapshot, and counts 
     const next = await trio.leader();
     assertEquals(trio.servers[next].start(utf8("d")).index, 4);
     await trio.until(() => trio.applied[late].length === 3);
-  }));
+  },
+);
 
-Deno.test("a snapshot that takes long is not sent again and again", () =>
-  inVirtualTime(async (trio) => {
-    const { clock } = trio.world;
-    let sent = 0;
-    trio.wrapPeer = (peer) => ({
-      call: async (request) => {
-        if (request.length > 50_000) {
-          sent += 1;
-          await new Promise<void>((resolve) => void clock.after(10_000, resolve));
-        }
-        return await peer.call(request);
-      },
-    });
-    trio.start(0);
-    trio.start(1);
-    const leader = await trio.leader();
-    trio.servers[leader].start(utf8("a"));
-    await trio.until(() => trio.applied[leader].length === 1);
-    trio.servers[leader].snapshot(1, new Uint8Array(100_000));
-    trio.start(2);
-    await trio.until(() => trio.applied[2].length === 1);
-    assert(sent <= 5, `it was sent ${sent} times`);
-  }));
+test("a snapshot that takes long is not sent again and again", async (trio) => {
+  const { clock } = trio.world;
+  let sent = 0;
+  trio.wrapPeer = (peer) => ({
+    call: async (request) => {
+      if (request.length > 50_000) {
+        sent += 1;
+        await new Promise<void>((resolve) => void clock.after(10_000, resolve));
+      }
+      return await peer.call(request);
+    },
+  });
+  trio.start(0);
+  trio.start(1);
+  const leader = await trio.leader();
+  trio.servers[leader].start(utf8("a"));
+  await trio.until(() => trio.applied[leader].length === 1);
+  trio.servers[leader].snapshot(1, new Uint8Array(100_000));
+  trio.start(2);
+  await trio.until(() => trio.applied[2].length === 1);
+  assert(sent <= 5, `it was sent ${sent} times`);
+});
 
-Deno.test("calls that arrive twice change nothing", () =>
-  inVirtualTime(async (trio) => {
-    trio.wrapPeer = (peer) => ({
-      call: async (request) => {
-        await peer.call(request);
-        return await peer.call(request);
-      },
-    });
-    const leader = await trio.startAll().leader();
-    for (const text of ["a", "b", "c"]) trio.servers[leader].start(utf8(text));
-    await trio.everywhere(["1 command a", "2 command b", "3 command c"]);
-  }));
+test("calls that arrive twice change nothing", async (trio) => {
+  trio.wrapPeer = (peer) => ({
+    call: async (request) => {
+      await peer.call(request);
+      return await peer.call(request);
+    },
+  });
+  const leader = await trio.startAll().leader();
+  for (const text of ["a", "b", "c"]) trio.servers[leader].start(utf8(text));
+  await trio.everywhere(["1 command a", "2 command b", "3 command c"]);
+});
 
-Deno.test("a server alone leads at once, and agrees with itself", () =>
-  inVirtualTime(async ({ world }) => {
-    const { clock, random } = world;
-    const applied: string[] = [];
-    const server = make(
-      [{ call: () => Promise.resolve(null) }],
-      0,
-      new MemoryPersister(),
-      (message) => {
-        if (message.kind === "command") applied.push(textOf(message.command));
-      },
-      { clock, random },
-    );
-    await world.sleep(20);
-    assertEquals(server.start(utf8("a")), { index: 1, term: 1, isLeader: true });
-    await world.sleep(1);
-    assertEquals(applied, ["a"]);
-    server.kill();
-  }));
+test("a server alone leads at once, and agrees with itself", async ({ world }) => {
+  const { clock, random } = world;
+  const applied: string[] = [];
+  const apply = (message: ApplyMessage) => {
+    if (message.kind === "command") applied.push(textOf(message.command));
+  };
+  const nobody = { call: () => Promise.resolve(null) };
+  const server = make([nobody], 0, new MemoryPersister(), apply, { clock, random });
+  await world.sleep(20);
+  assertEquals(server.start(utf8("a")), { index: 1, term: 1, isLeader: true });
+  await world.sleep(1);
+  assertEquals(applied, ["a"]);
+  server.kill();
+});
 
-Deno.test("a service that kills its server while it applies gets nothing more", () =>
-  inVirtualTime(async (trio) => {
-    trio.onApply = (id) => trio.servers[id].kill();
-    const leader = await trio.startAll().leader();
-    for (const text of ["a", "b"]) trio.servers[leader].start(utf8(text));
-    await trio.world.sleep(2000);
-    assertEquals(trio.applied[leader], ["1 command a"]);
-  }));
+test("a service that kills its server while it applies gets nothing more", async (trio) => {
+  trio.onApply = (id) => trio.servers[id].kill();
+  const leader = await trio.startAll().leader();
+  for (const text of ["a", "b"]) trio.servers[leader].start(utf8(text));
+  await trio.world.sleep(2000);
+  assertEquals(trio.applied[leader], ["1 command a"]);
+});
 
-Deno.test("a server whose disk fails once ends, and returns with what it had stored", () =>
-  inVirtualTime(async (trio) => {
-    // The service around the server catches what a call throws, and goes on.
-    trio.wrapPeer = (peer) => ({ call: (request) => peer.call(request).catch(() => null) });
-    const leader = await trio.startAll().leader();
-    trio.servers[leader].start(utf8("a"));
-    await trio.everywhere(["1 command a"]);
-    const id = (leader + 1) % 3;
-    const persister = trio.persisters[id];
-    persister.append = persister.replace = () => {
-      Reflect.deleteProperty(persister, "append");
-      Reflect.deleteProperty(persister, "replace");
-      throw new Error("the disk is full");
-    };
-    for (const [at, text] of ["b", "c"].entries()) {
-      trio.servers[leader].start(utf8(text));
-      await trio.until(() => trio.applied[leader].length === at + 2);
-      await trio.world.sleep(500);
-    }
-    assertCode(() => trio.servers[id].handle(utf8("x")), "shutting_down");
-    trio.start(id);
-    await trio.everywhere(["1 command a", "2 command b", "3 command c"]);
-  }));
+test("a server whose disk fails once ends, and returns with what it had stored", async (trio) => {
+  // The service around the server catches what a call throws, and goes on.
+  trio.wrapPeer = (peer) => ({ call: (request) => peer.call(request).catch(() => null) });
+  const leader = await trio.startAll().leader();
+  trio.servers[leader].start(utf8("a"));
+  await trio.everywhere(["1 command a"]);
+  const id = (leader + 1) % 3;
+  const persister = trio.persisters[id];
+  persister.append = persister.replace = () => {
+    Reflect.deleteProperty(persister, "append");
+    Reflect.deleteProperty(persister, "replace");
+    throw new Error("the disk is full");
+  };
+  for (const [at, text] of ["b", "c"].entries()) {
+    trio.servers[leader].start(utf8(text));
+    await trio.until(() => trio.applied[leader].length === at + 2);
+    await trio.world.sleep(500);
+  }
+  throwsWith("shutting_down", () => trio.servers[id].handle(utf8("x")));
+  trio.start(id);
+  await trio.everywhere(["1 command a", "2 command b", "3 command c"]);
+});
 
-Deno.test("a follower takes no command and says so", () =>
-  inVirtualTime(async (trio) => {
-    const leader = await trio.startAll().leader();
-    const { term } = trio.servers[leader].getState();
-    const follower = trio.servers[(leader + 1) % 3];
-    await trio.until(() => follower.getState().term === term);
-    assertEquals(follower.start(utf8("x")), { index: 0, term, isLeader: false });
-  }));
+ledTest("a follower takes no command and says so", async ({ trio, leader }) => {
+  const { term } = trio.servers[leader].getState();
+  const follower = trio.servers[(leader + 1) % 3];
+  await trio.until(() => follower.getState().term === term);
+  assertEquals(follower.start(utf8("x")), { index: 0, term, isLeader: false });
+});
 
-Deno.test("a killed server takes, answers and writes nothing", () =>
-  inVirtualTime(async (trio) => {
-    const leader = await trio.startAll().leader();
-    const server = trio.servers[leader];
-    server.kill();
-    const { stateBytes } = trio.persisters[leader];
-    assertEquals(server.getState().isLeader, false);
-    assertCode(() => server.start(utf8("x")), "shutting_down");
-    assertCode(() => server.handle(utf8("x")), "shutting_down");
-    await trio.world.sleep(2000);
-    assertEquals(trio.persisters[leader].stateBytes, stateBytes);
-  }));
+ledTest("a killed server takes, answers and writes nothing", async ({ trio, leader }) => {
+  const server = trio.servers[leader];
+  server.kill();
+  const { stateBytes } = trio.persisters[leader];
+  assertEquals(server.getState().isLeader, false);
+  throwsWith("shutting_down", () => server.start(utf8("x")));
+  throwsWith("shutting_down", () => server.handle(utf8("x")));
+  await trio.world.sleep(2000);
+  assertEquals(trio.persisters[leader].stateBytes, stateBytes);
+});
 
-Deno.test("what a service may not do is refused", () =>
-  inVirtualTime(async (trio) => {
-    const leader = await trio.startAll().leader();
-    assertCode(() => trio.servers[leader].snapshot(1, utf8("too early")), "invalid_argument");
-    const whole = new Uint8Array(limits.wholeSnapshotBytes + 1);
-    assertCode(() => trio.servers[leader].snapshot(0, whole), "storage_full");
-    for (const bytes of ["", "x", "\x93\x00\x01\x02"]) {
-      assertCode(() => trio.servers[leader].handle(utf8(bytes)), "malformed");
-    }
-    const large = new Uint8Array(20 * 1024 * 1024);
-    trio.servers[leader].start(large);
-    assertCode(() => trio.servers[leader].start(large), "overloaded");
-  }));
+ledTest("what a service may not do is refused", ({ trio, leader }) => {
+  throwsWith("invalid_argument", () => trio.servers[leader].snapshot(1, utf8("too early")));
+  const whole = new Uint8Array(limits.wholeSnapshotBytes + 1);
+  throwsWith("storage_full", () => trio.servers[leader].snapshot(0, whole));
+  for (const bytes of ["", "x", "\x93\x00\x01\x02"]) {
+    throwsWith("malformed", () => trio.servers[leader].handle(utf8(bytes)));
+  }
+  const large = new Uint8Array(20 * 1024 * 1024);
+  trio.servers[leader].start(large);
+  throwsWith("overloaded", () => trio.servers[leader].start(large));
+});
 
-Deno.test("a persistent state whose last record was cut short in a crash is as if it was never written", () =>
-  inVirtualTime(async (trio) => {
-    const leader = await trio.startAll().leader();
+ledTest(
+  "a persistent state whose last record was cut short in a crash is as if it was never written",
+  async ({ trio, leader }) => {
     trio.servers[leader].start(utf8("a"));
     await trio.everywhere(["1 command a"]);
     trio.servers[leader].start(utf8("b"));
@@ -327,29 +315,29 @@ Deno.test("a persistent state whose last record was cut short in a crash is as i
       assertEquals(cut.log.commands, 1);
       assertEquals(cut.hard.term, whole.hard.term);
     }
-  }));
+  },
+);
 
-Deno.test("what is written after an append that a crash cut short is found at the next start", () =>
-  inVirtualTime(async (trio) => {
-    trio.startAll();
-    const unfinished = encodeRecord(null, { term: 1, vote: "0", commit: 0 }, []);
-    const lines: string[] = [];
-    for (const length of [1, 4, unfinished.length - 1]) {
-      trio.servers[0].kill();
-      trio.persisters[0].append(unfinished.subarray(0, length));
-      trio.start(0);
-      const leader = await trio.leader();
-      const { index } = trio.servers[leader].start(utf8("x"));
-      lines.push(`${index} command x`);
-      await trio.everywhere(lines);
-      trio.start(0);
-      await trio.everywhere(lines);
-    }
-  }));
+test("what is written after an append that a crash cut short is found at the next start", async (trio) => {
+  trio.startAll();
+  const unfinished = encodeRecord(null, { term: 1, vote: "0", commit: 0 }, []);
+  const lines: string[] = [];
+  for (const length of [1, 4, unfinished.length - 1]) {
+    trio.servers[0].kill();
+    trio.persisters[0].append(unfinished.subarray(0, length));
+    trio.start(0);
+    const leader = await trio.leader();
+    const { index } = trio.servers[leader].start(utf8("x"));
+    lines.push(`${index} command x`);
+    await trio.everywhere(lines);
+    trio.start(0);
+    await trio.everywhere(lines);
+  }
+});
 
-Deno.test("the persistent state stays in proportion to the log however often it is written", () =>
-  inVirtualTime(async (trio) => {
-    const leader = await trio.startAll().leader();
+ledTest(
+  "the persistent state stays in proportion to the log however often it is written",
+  async ({ trio, leader }) => {
     trio.onApply = (id, { index }) => {
       if (index % 10 === 0) trio.servers[id].snapshot(index, utf8(`${index}`));
     };
@@ -360,4 +348,5 @@ Deno.test("the persistent state stays in proportion to the log however often it 
       largest = Math.max(largest, ...trio.persisters.map(({ stateBytes }) => stateBytes));
     }
     assert(largest < 2000, `the state grew to ${largest} bytes`);
-  }));
+  },
+);

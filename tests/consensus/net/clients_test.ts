@@ -30,11 +30,7 @@ Deno.test("attack: idle clients keep others out", () => {
   first.heardAt = clients.now++;
   second.isIdle = false;
   const fourth = new FakeClient(clients);
-  assertEquals([first, second, third].map(({ dropped }) => dropped?.code), [
-    undefined,
-    undefined,
-    "overloaded",
-  ]);
+  assertEquals([first.dropped, second.dropped, third.dropped?.code], [null, null, "overloaded"]);
   for (const busy of [first, fourth]) busy.isIdle = false;
   assertThrows(() => new FakeClient(clients), Error, "too many clients are connected");
   assertEquals(clients.count, 3);

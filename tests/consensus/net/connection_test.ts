@@ -6,10 +6,10 @@ import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import type { Clock } from "../../../lib/base/clock.ts";
 import { Connection } from "../../../lib/consensus/net/connection.ts";
 import { newCounters } from "../../../lib/consensus/net/counters.ts";
-import { FrameDecoder } from "../../../lib/consensus/net/frame.ts";
 import type { Socket } from "../../../lib/consensus/net/socket.ts";
-import { encodeFrames } from "./helpers.ts";
+import { decodeFrames, encodeFrames } from "./helpers.ts";
 import { throwsWith } from "../../refusals.ts";
+import { concatBytes } from "../../../lib/base/bytes.ts";
 
 /** A socket whose reads and writes end when the test says so. */
 class FakeSocket implements Socket {
@@ -18,12 +18,11 @@ class FakeSocket implements Socket {
   readonly written: Uint8Array[] = [];
   readonly events: string[] = [];
   private pendingWrite: { bytes: Uint8Array; resolve: (count: number) => void } | null = null;
-  private pendingRead:
-    | { into: Uint8Array; resolve: (count: number | null) => void; reject: (e: Error) => void }
-    | null = null;
+  private pendingRead: (PromiseWithResolvers<number | null> & { into: Uint8Array }) | null = null;
 
   read(into: Uint8Array): Promise<number | null> {
-    return new Promise((resolve, reject) => this.pendingRead = { into, resolve, reject });
+    this.pendingRead = { into, ...Promise.withResolvers<number | null>() };
+    return this.pendingRead.promise;
   }
 
   write(bytes: Uint8Array): Promise<number> {
@@ -70,15 +69,7 @@ class FakeSocket implements Socket {
   }
 
   frames(): Packable[] {
-    const decoder = new FrameDecoder(Infinity);
-    const values: Packable[] = [];
-    for (const bytes of this.written) {
-      decoder.push(bytes);
-      for (let next = decoder.next(); next !== null; next = decoder.next()) {
-        values.push(unpack(next));
-      }
-    }
-    return values;
+    return decodeFrames(concatBytes(this.written));
   }
 }
 
@@ -106,19 +97,11 @@ class ManualClock implements Clock {
   }
 }
 
-interface Setup {
-  readonly connection: Connection;
-  readonly socket: FakeSocket;
-  readonly clock: ManualClock;
-  readonly frames: Packable[];
-  readonly ends: string[];
-}
-
 function setup(
   onFrame?: (value: Packable) => void | Promise<void>,
   farewell = "bye",
-  grown?: (bytes: number) => void,
-): Setup {
+  grown = (_bytes: number): unknown => null,
+) {
   const socket = new FakeSocket();
   const clock = new ManualClock();
   const frames: Packable[] = [];
@@ -127,7 +110,7 @@ function setup(
     socket,
     clock,
     counters: newCounters(),
-    ...(grown === undefined ? {} : { grown }),
+    grown,
     sink: {
       frame: (payload) => {
         const value = unpack(payload);

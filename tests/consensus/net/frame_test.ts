@@ -6,15 +6,8 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { FrameDecoder, FrameEncoder } from "../../../lib/consensus/net/frame.ts";
-import { encodeFrames } from "./helpers.ts";
+import { decodeFrames, drain, encodeFrames } from "./helpers.ts";
 import { throwsWith } from "../../refusals.ts";
-
-function drain(decoder: FrameDecoder, chunk: Uint8Array): Uint8Array[] {
-  const payloads: Uint8Array[] = [];
-  decoder.push(chunk);
-  for (let next = decoder.next(); next !== null; next = decoder.next()) payloads.push(next);
-  return payloads;
-}
 
 Deno.test("a frame is its length in four bytes, highest first, and its MessagePack", () => {
   assertEquals([...encodeFrames([0, "g", null])], [0, 0, 0, 5, 0x93, 0, 0xa1, 0x67, 0xc0]);
@@ -146,8 +139,7 @@ Deno.test("a buffer handed out is not written again until it is given back", () 
 
 Deno.test("a buffer that grows keeps the frames that are in it", () => {
   const values = Array.from({ length: 100 }, (_, i) => new Uint8Array(i * 100).fill(i));
-  const payloads = drain(new FrameDecoder(1 << 20), encodeFrames(...values));
-  assertEquals(payloads.map((bytes) => unpack(bytes)), values);
+  assertEquals(decodeFrames(encodeFrames(...values)), values);
 });
 
 Deno.test("an independent decoder reads our frames", () => {

@@ -1,7 +1,6 @@
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
@@ -23,9 +22,9 @@ import {
   tokenCredential,
   userCredential,
 } from "../../../lib/consensus/net/keys.ts";
-import { LoginAttempts } from "../../../lib/consensus/net/login_attempts.ts";
 import { verifiersOf } from "../../../lib/consensus/net/scram.ts";
 import { throwsWith } from "../../refusals.ts";
+import { admissionFor } from "./helpers.ts";
 
 interface PolicyChanges {
   readonly clusterId?: string | null;
@@ -55,17 +54,10 @@ const users: UserDirectory = {
   find: (name) => name === "alice" ? alice : null,
 };
 
-function admissionOf(changes: Partial<Admission> = {}): Admission {
-  const attempts = new LoginAttempts(systemClock);
-  return { keys: clusterKeys("secret"), anonymous: false, users, attempts, ...changes };
-}
-
 interface Setting {
   readonly acceptor?: HandshakePolicy;
-  readonly admission?: Admission;
+  readonly admission?: Partial<Admission>;
   readonly to?: string | null;
-  /** Address of the dialler. */
-  readonly from?: string;
   /** Changes a payload on its way; `step` counts all payloads of the handshake from 0. */
   readonly tamper?: (payload: Uint8Array, step: number) => Uint8Array;
 }
@@ -74,17 +66,21 @@ interface Outcome extends Answer {
   readonly admitted: RemoteIdentity | null;
 }
 
+function acceptorOf({ acceptor = policyOf(), admission }: Setting = {}): AcceptHandshake {
+  return new AcceptHandshake(
+    acceptor,
+    { ...admissionFor("secret", users), ...admission },
+    "10.0.0.1:1",
+  );
+}
+
 /** A whole handshake, as connections perform it. */
 async function shake(dialler: HandshakePolicy, setting: Setting = {}): Promise<Outcome> {
   const { tamper = (payload) => payload } = setting;
   let steps = 0;
   const carry = (frame: Packable) => tamper(pack(frame), steps++);
   const dial = new DialHandshake(dialler, "there", setting.to ?? null);
-  const accept = new AcceptHandshake(
-    setting.acceptor ?? policyOf(),
-    setting.admission ?? admissionOf(),
-    setting.from ?? "10.0.0.1:1",
-  );
+  const accept = acceptorOf(setting);
   let admitted: RemoteIdentity | null = null;
   let next = dial.hello();
   for (;;) {
@@ -129,14 +125,8 @@ Deno.test("no secret, and nothing that depends on it alone, is ever on the wire"
   }
   assertEquals(await verdict(peer(), { tamper }), null);
   const keys = clusterKeys("secret");
-  const secrets = [
-    utf8("secret"),
-    utf8("wonderland"),
-    keys.peer,
-    keys.client,
-    alice["sha-256"].storedKey,
-  ];
-  for (const secret of secrets) {
+  const { storedKey } = alice["sha-256"];
+  for (const secret of [utf8("secret"), utf8("wonderland"), keys.peer, keys.client, storedKey]) {
     assertEquals(seen.filter((payload) => payload.includes(secret.toHex())), []);
   }
   assertEquals(new Set(seen).size, seen.length, "nothing repeats");
@@ -147,16 +137,12 @@ Deno.test("a peer proves that it has the cluster's token, not that of its client
   assertEquals(await verdict(guess), "unauthorized");
   const client = peer({ credential: { kind: "peer", key: clusterKeys("secret").client } });
   assertEquals(await verdict(client), "unauthorized");
-  assertEquals(
-    await verdict(client, { admission: admissionOf({ anonymous: true }) }),
-    "unauthorized",
-  );
+  assertEquals(await verdict(client, { admission: { anonymous: true } }), "unauthorized");
 });
 
 Deno.test("a client is what it proves, and never a peer", async () => {
-  const principal = async (credential: Credential, admission?: Partial<Admission>) => {
-    const setting = { admission: admissionOf(admission) };
-    const { admitted, refusal } = await shake(clientPolicy("me", credential), setting);
+  const principal = async (credential: Credential, admission: Partial<Admission> = {}) => {
+    const { admitted, refusal } = await shake(clientPolicy("me", credential), { admission });
     return refusal?.code ?? admitted?.principal;
   };
   const none = tokenCredential("");
@@ -186,7 +172,7 @@ Deno.test("a client is what it proves, and never a peer", async () => {
 Deno.test("a server that has not got the users yet refuses clients, but for now only", async () => {
   const unready = { ready: false, required: true, find: () => null };
   const refusalOf = async (credential: Credential) => {
-    const setting = { admission: admissionOf({ anonymous: true, users: unready }) };
+    const setting = { admission: { anonymous: true, users: unready } };
     return (await shake(clientPolicy("me", credential), setting)).refusal;
   };
   for (const credential of [tokenCredential(""), userCredential("alice", "wonderland")]) {
@@ -197,7 +183,7 @@ Deno.test("a server that has not got the users yet refuses clients, but for now 
 });
 
 Deno.test("a server that is cut off from newer users refuses no login for good", async () => {
-  const setting = { admission: admissionOf({ users: { ...users, current: false } }) };
+  const setting = { admission: { users: { ...users, current: false } } };
   const login = (user: string, password: string) =>
     verdict(clientPolicy("me", userCredential(user, password)), setting);
   assertEquals(await login("alice", "wonderland"), null);
@@ -213,7 +199,7 @@ Deno.test("a newer password may be tried at a server that is cut off for as long
       return current;
     },
   };
-  const admission = admissionOf({ users: directory });
+  const admission = admissionFor("secret", directory);
   const login = clientPolicy("me", userCredential("alice", "a newer one"));
   const isRetryable = async () => (await shake(login, { admission })).refusal?.retryable;
   for (let count = 0; count <= limits.loginAttempts; count += 1) {
@@ -230,17 +216,14 @@ Deno.test("a client that names a replica id is refused", async () => {
 
 Deno.test("an unknown user is challenged like a known one", async () => {
   const challenge = async (name: string) => {
-    const accept = new AcceptHandshake(policyOf(), admissionOf(), "10.0.0.1:1");
+    const accept = acceptorOf();
     const dialler = clientPolicy("me", userCredential(name, "x"));
     const step = await accept.take(pack(new DialHandshake(dialler, "there", null).hello()));
     return ("challenge" in step ? step.challenge : null) as Packable[];
   };
-  const [first, second, other] = [
-    await challenge("bob"),
-    await challenge("bob"),
-    await challenge("eve"),
-  ];
-  const known = await challenge("alice");
+  const [first, second, other, known] = await Promise.all(
+    ["bob", "bob", "eve", "alice"].map(challenge),
+  );
   assertEquals(first.slice(4), second.slice(4));
   assertEquals(first[5], known[5]);
   assertEquals((first[4] as Uint8Array).length, (known[4] as Uint8Array).length);
@@ -252,7 +235,7 @@ Deno.test("a refusal ends no process unless its sender has proved itself", async
   const acceptor = policyOf({ admitPeer: () => superseded });
   const right = await shake(peer(), { acceptor });
   assertEquals([right.refusal?.code, right.refusedByPeer], ["superseded", true]);
-  const stranger = admissionOf({ keys: clusterKeys("guess") });
+  const stranger = { keys: clusterKeys("guess") };
   const wrong = await shake(peer(), { acceptor, admission: stranger });
   assertEquals([wrong.refusal?.code, wrong.refusedByPeer], ["unauthorized", false]);
 
@@ -291,7 +274,7 @@ Deno.test("every byte that both sides say is signed", async () => {
 Deno.test("a proof counts once and in one direction", async () => {
   const payloads: Uint8Array[] = [];
   await shake(peer(), { tamper: (payload) => (payloads.push(payload), payload) });
-  const replayed = new AcceptHandshake(policyOf(), admissionOf(), "10.0.0.1:1");
+  const replayed = acceptorOf();
   await replayed.take(payloads[0]);
   const code = await replayed.take(payloads[2]).then(() => null, ({ code }) => code);
   assertEquals(code, "unauthorized", "another nonce");
@@ -339,7 +322,7 @@ const wrongHellos: readonly [string, Packable, string][] = [
 
 for (const [what, hello, code] of wrongHellos) {
   Deno.test(`a hello with or as ${what} is refused as ${code}`, async () => {
-    const accept = new AcceptHandshake(policyOf(), admissionOf(), "10.0.0.1:1");
+    const accept = acceptorOf();
     const refusal = await accept.take(pack(hello)).then(() => null, (thrown) => thrown);
     assertEquals(refusal.code, code);
     const wire = [code, refusal.message, false, null];
@@ -388,6 +371,61 @@ Deno.test("the dialler too refuses a superseded, rolled-back or foreign acceptor
   const strict = peer({ admitPeer: (peer) => judgeByRecord(peer, record) });
   const { refusal, refusedByPeer } = await shake(strict);
   assertEquals([refusal?.code, refusedByPeer], ["rolled_back", false]);
+});
+
+interface FirstHello {
+  readonly token?: string;
+  readonly cluster?: string | null;
+  readonly role?: number;
+  readonly to?: string | null;
+}
+
+/** For a client of the first release: the code of its refusal, or who it is; and the last frame. */
+async function firstHello(
+  asked: FirstHello,
+  admission: Partial<Admission> = {},
+): Promise<[string, Packable]> {
+  const accept = acceptorOf({ acceptor: policyOf({ name: "b1" }), admission });
+  const { token = "secret", cluster = null, role = 1, to = null } = asked;
+  const replica = role === 0 ? "r2" : null;
+  const frame = ["trilog", 1, cluster, replica, "produce", role, 0, token, to];
+  try {
+    const step = await accept.take(pack(frame));
+    if (!("identity" in step)) throw new Error("the first release knows no challenge");
+    assertEquals(step.identity.isOfFirstRelease, true);
+    return [step.identity.principal.kind, accept.answer(null)];
+  } catch (thrown) {
+    if (!(thrown instanceof TrilogError)) throw thrown;
+    return [thrown.code, accept.answer(thrown)];
+  }
+}
+
+Deno.test("a client of the first release is let in by the cluster's token, or where none is needed", async () => {
+  const welcome = ["trilog", 1, null, "c1", "r1", "b1", 3];
+  assertEquals(await firstHello({}), ["client", welcome]);
+  assertEquals(await firstHello({ cluster: "c1", to: "r1" }), ["client", welcome]);
+  assertEquals(await firstHello({ token: "" }, { anonymous: true }), ["anonymous", welcome]);
+});
+
+Deno.test("such a client is refused in its own form, and learns no more than it may", async () => {
+  const users = { ready: true, required: true, find: () => null };
+  const refusals: [string, FirstHello, Partial<Admission>?][] = [
+    ["unauthorized", { token: "guess" }],
+    ["unauthorized", { token: "" }],
+    ["unauthorized", { token: "" }, { anonymous: true, users }],
+    ["wrong_cluster", { cluster: "c2" }],
+  ];
+  for (const [code, asked, changes] of refusals) {
+    const [refusal, answer] = await firstHello(asked, changes);
+    assertEquals(refusal, code);
+    assertEquals((answer as Packable[]).toSpliced(2, 1), ["trilog", 1, null, null, "", 0]);
+  }
+  const [moved, answer] = await firstHello({ to: "r7" });
+  assertEquals([moved, (answer as Packable[])[4]], ["wrong_replica", "r1"]);
+});
+
+Deno.test("servers of the first release are refused", async () => {
+  assertEquals((await firstHello({ role: 0 }))[0], "unsupported_version");
 });
 
 Deno.test("addresses are read and written, IPv6 in brackets", () => {

@@ -18,16 +18,16 @@ import {
   type LocalIdentity,
   type RemoteIdentity,
 } from "../../../lib/consensus/net/handshake.ts";
-import { clusterKeys } from "../../../lib/consensus/net/keys.ts";
+import { type Admission, clusterKeys, type Credential } from "../../../lib/consensus/net/keys.ts";
 import { LoginAttempts } from "../../../lib/consensus/net/login_attempts.ts";
 import { Mux } from "../../../lib/consensus/net/mux.ts";
 import { TcpPeers } from "../../../lib/consensus/net/peers.ts";
 import { RpcServer } from "../../../lib/consensus/net/rpc.ts";
 import { RpcClient } from "../../../lib/consensus/net/rpc_client.ts";
 import type { Sockets } from "../../../lib/consensus/net/socket.ts";
-import { tcpSockets } from "../../../lib/consensus/net/tcp.ts";
 import type { PeerHandler } from "../../../lib/consensus/net/transport.ts";
 import type { TrilogError } from "../../../lib/base/errors.ts";
+import { limits } from "../../../lib/base/limits.ts";
 
 export const LOOPBACK = "127.0.0.1:0";
 
@@ -77,29 +77,6 @@ export class ShiftedClock implements Clock {
   }
 }
 
-/** The machine's network; counts the accepted sockets that are open. */
-export class CountingSockets implements Sockets {
-  readonly connect = tcpSockets.connect;
-  open = 0;
-  mostOpen = 0;
-
-  listen(address: string): ReturnType<Sockets["listen"]> {
-    const listener = tcpSockets.listen(address);
-    const accept = async () => {
-      const socket = await listener.accept();
-      this.open += 1;
-      this.mostOpen = Math.max(this.mostOpen, this.open);
-      const close = socket.close.bind(socket);
-      socket.close = () => {
-        this.open -= 1;
-        close();
-      };
-      return socket;
-    };
-    return { address: listener.address, accept, close: () => listener.close() };
-  }
-}
-
 export interface NodeOptions {
   readonly replicaId?: string;
   readonly clusterId?: string | null;
@@ -125,6 +102,16 @@ function peerPolicy(local: () => Partial<LocalIdentity>, token: string): Handsha
   };
 }
 
+/** What a server requires; without a token it is open. */
+export function admissionFor(
+  token: string,
+  users = noUsers,
+  clock: Clock = systemClock,
+): Admission {
+  const attempts = new LoginAttempts(clock);
+  return { keys: clusterKeys(token), anonymous: token === "", users, attempts };
+}
+
 /** One process's worth of network: a mux, its methods, its peers, and what they received. */
 export class TestNode implements PeerHandler {
   readonly id: string;
@@ -140,16 +127,19 @@ export class TestNode implements PeerHandler {
   /** Why dials of peers failed. */
   readonly failures: string[] = [];
   readonly refusals: string[] = [];
+  readonly raws = new DisposableStack();
   private closed: Promise<void> | null = null;
 
   constructor(options: NodeOptions = {}) {
     this.id = options.replicaId ?? "r1";
     this.clusterId = options.clusterId === undefined ? "c1" : options.clusterId;
     const clock = options.clock ?? systemClock;
-    const startCounter = options.startCounter ?? 1;
-    const { token = "", users = noUsers } = options;
-    const keys = clusterKeys(token);
-    const own = { replicaId: this.id, name: `n-${this.id}`, startCounter };
+    const { token = "", users, sockets, maxConnections = limits.connections } = options;
+    const own = {
+      replicaId: this.id,
+      name: `n-${this.id}`,
+      startCounter: options.startCounter ?? 1,
+    };
     this.policy = {
       ...peerPolicy(() => ({ ...own, clusterId: this.clusterId }), token),
       ...(options.level === undefined ? {} : { level: options.level }),
@@ -158,6 +148,7 @@ export class TestNode implements PeerHandler {
     const { counters, policy } = this;
     this.rpc = new RpcServer({ clock, logger: silentLogger });
     this.rpc.handle("echo", (params) => params);
+    this.rpc.handle("hang", () => new Promise(() => {}));
     this.peers = new TcpPeers({
       self: this.id,
       policy,
@@ -165,20 +156,20 @@ export class TestNode implements PeerHandler {
       random: new Prng(7),
       logger: { ...silentLogger, debug: (_, fields) => this.failures.push(`${fields?.reason}`) },
       counters,
-      sockets: options.sockets,
+      sockets,
       onRefused: (error) => this.refusals.push(error.code),
     });
     this.peers.setHandler(this);
     this.mux = new Mux({
       policy,
-      admission: { keys, anonymous: token === "", users, attempts: new LoginAttempts(clock) },
+      admission: admissionFor(token, users, clock),
       clock,
       logger: silentLogger,
       counters,
       rpc: this.rpc,
       peers: this.peers,
-      ...(options.maxConnections === undefined ? {} : { maxConnections: options.maxConnections }),
-      sockets: options.sockets,
+      maxConnections,
+      sockets,
     });
     this.address = this.mux.listen(options.listen ?? LOOPBACK);
   }
@@ -195,22 +186,49 @@ export class TestNode implements PeerHandler {
     this.events.push(`unreachable ${peer}`);
   }
 
+  /** A connection to this node that has sent these frames, and is closed with the test. */
+  async raw(...frames: Packable[]): Promise<RawSocket> {
+    const socket = this.raws.use(await RawSocket.connect(this.address));
+    await socket.send(...frames);
+    return socket;
+  }
+
+  /** The same of a peer whose handshake was right. */
+  async rawPeer(identity: Partial<LocalIdentity> = {}): Promise<RawSocket> {
+    return this.raws.use(await RawSocket.asPeer(this.address, identity));
+  }
+
+  /** Dials a peer, and waits until it is connected. */
+  async connect(peer: string, address: string, others?: readonly string[]): Promise<void> {
+    this.peers.setAddress(peer, address, others);
+    await until(() => this.events.includes(`connected ${peer}`), `${peer} is connected`);
+  }
+
+  /** Sends a frame, and waits until `to` has exactly one more. */
+  async deliver(to: TestNode, body: Packable): Promise<void> {
+    const count = to.frames.length + 1;
+    this.peers.send(to.id, "g", body);
+    await until(() => to.frames.length === count, `${to.id} has the frame ${body}`);
+  }
+
   close(graceMs = 0): Promise<void> {
     this.peers.close();
     return this.closed ??= this.mux.close(graceMs);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
+    this.raws.dispose();
     return this.close();
   }
 }
 
 /** A well-behaved client. */
 export function newClient(
-  options: { policy?: HandshakePolicy; clock?: Clock; sockets?: Sockets } = {},
+  options: { policy?: HandshakePolicy; credential?: Credential; clock?: Clock; sockets?: Sockets } =
+    {},
 ): RpcClient & Disposable {
   const client = new RpcClient({
-    policy: options.policy ?? clientPolicy("tester"),
+    policy: options.policy ?? clientPolicy("tester", options.credential),
     clock: options.clock ?? systemClock,
     sockets: options.sockets,
     random: new Prng(1),
@@ -223,6 +241,18 @@ export function encodeFrames(...values: Packable[]): Uint8Array {
   const encoder = new FrameEncoder(Infinity);
   for (const value of values) encoder.append(value);
   return encoder.take();
+}
+
+/** The payloads that a decoder gives after one more chunk. */
+export function drain(decoder: FrameDecoder, chunk: Uint8Array): Uint8Array[] {
+  const payloads: Uint8Array[] = [];
+  decoder.push(chunk);
+  for (let next = decoder.next(); next !== null; next = decoder.next()) payloads.push(next);
+  return payloads;
+}
+
+export function decodeFrames(bytes: Uint8Array): Packable[] {
+  return drain(new FrameDecoder(Infinity), bytes).map((payload) => unpack(payload));
 }
 
 /** A socket without manners: writes any bytes, reads frames until the other side closes. */
@@ -242,31 +272,26 @@ export class RawSocket {
   ): Promise<RawSocket> {
     const socket = await RawSocket.connect(address);
     const handshake = new DialHandshake(peerPolicy(() => identity, token), address, null);
-    await socket.write(encodeFrames(handshake.hello()));
+    await socket.send(handshake.hello());
     const step = await handshake.take(await socket.payload());
     if (!("proof" in step)) throw step.refusal;
-    await socket.write(encodeFrames(step.proof));
+    await socket.send(step.proof);
     const answer = await handshake.take(await socket.payload());
     if ("proof" in answer) throw new Error("a second challenge");
     if (answer.refusal !== null) throw answer.refusal;
     return socket;
   }
 
-  /** A server's side of one connection, whose handshake was right, for any token and identity. */
-  static async accept(
-    listener: Deno.TcpListener,
-    identity: Partial<LocalIdentity> = {},
-    token = "",
-  ): Promise<RawSocket> {
+  /** An open server's side of one connection, whose handshake was right. */
+  static async accept(listener: Deno.TcpListener, replicaId = "r2"): Promise<RawSocket> {
     const socket = new RawSocket(await listener.accept());
-    const [keys, attempts] = [clusterKeys(token), new LoginAttempts(systemClock)];
-    const admission = { keys, anonymous: true, users: noUsers, attempts };
-    const handshake = new AcceptHandshake(peerPolicy(() => identity, token), admission, "");
+    const policy = peerPolicy(() => ({ replicaId }), "");
+    const handshake = new AcceptHandshake(policy, admissionFor(""), "");
     const step = await handshake.take(await socket.payload());
     if (!("challenge" in step)) throw new Error("admitted without a challenge");
-    await socket.write(encodeFrames(step.challenge));
+    await socket.send(step.challenge);
     await handshake.take(await socket.payload());
-    await socket.write(encodeFrames(handshake.answer(null)));
+    await socket.send(handshake.answer(null));
     return socket;
   }
 
@@ -281,6 +306,10 @@ export class RawSocket {
       const payload = decoder.next();
       if (payload !== null) return payload;
     }
+  }
+
+  send(...frames: Packable[]): Promise<void> {
+    return this.write(encodeFrames(...frames));
   }
 
   async write(bytes: Uint8Array): Promise<void> {
@@ -310,11 +339,7 @@ export class RawSocket {
 
   /** The same as frames. */
   async framesUntilClosed(): Promise<Packable[]> {
-    const frames: Packable[] = [];
-    const decoder = new FrameDecoder(Infinity);
-    decoder.push(await this.bytesUntilClosed());
-    for (let next = decoder.next(); next !== null; next = decoder.next()) frames.push(unpack(next));
-    return frames;
+    return decodeFrames(await this.bytesUntilClosed());
   }
 
   close(): void {
@@ -334,13 +359,9 @@ export function rawListener(): Deno.TcpListener & { readonly address: string } {
 
 /** The frames of a client that proves nothing and waits for nothing, with fields changed at will. */
 export function hello(changes: HelloChanges = {}): Packable[] {
-  const fields: Packable[] = ["trilog", 4, 1, "nonce", "raw", null];
-  for (const [index, value] of Object.entries(changes.hello ?? {})) fields[Number(index)] = value;
-  const identity: Packable[] = [null, null, 0, null];
-  for (const [index, value] of Object.entries(changes.identity ?? {})) {
-    identity[Number(index)] = value;
-  }
-  return [fields, [pack(identity), changes.proof ?? null]];
+  const fields = Object.assign(["trilog", 4, 1, "nonce", "raw", null], changes.hello);
+  const identity = Object.assign([null, null, 0, null], changes.identity);
+  return [fields, [pack(identity), null]];
 }
 
 export interface HelloChanges {
@@ -348,7 +369,6 @@ export interface HelloChanges {
   readonly hello?: Record<number, Packable>;
   /** Fields of the identity in the second, by position. */
   readonly identity?: Record<number, Packable>;
-  readonly proof?: Packable;
 }
 
 /** The code in an answer of the handshake, a farewell or an answered call; null where it has none. */

@@ -6,13 +6,18 @@
 import { assert, assertEquals } from "@std/assert";
 import { concatBytes, utf8 } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { pack, type Packable } from "../../../lib/base/msgpack.ts";
+import { pack, type Packable, packListHead } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { RpcClient } from "../../../lib/consensus/net/rpc_client.ts";
+import {
+  type Listener,
+  type Socket,
+  type Sockets,
+  wrappedSocket,
+} from "../../../lib/consensus/net/socket.ts";
 import { tcpSockets } from "../../../lib/consensus/net/tcp.ts";
 import {
   codeIn,
-  CountingSockets,
   encodeFrames,
   HeldClock,
   hello,
@@ -44,16 +49,16 @@ async function beside(
   const ask = () => client.call(node.address, "echo", "hello", { deadlineMs: 5_000 });
   assertEquals(await ask(), "hello");
   await Promise.all([attack(node, client), ask(), ask()]);
+  node.raws.dispose();
   assertEquals(await ask(), "hello");
   assert(node.mux.connections().some((identity) => identity.name === "tester"));
 }
 
 /** Sends bytes on a connection of their own; the code in the last frame before it was closed. */
 async function answerTo(node: TestNode, bytes: Uint8Array): Promise<string | null> {
-  using socket = await RawSocket.connect(node.address);
+  const socket = await node.raw();
   await socket.write(bytes);
-  const frames = await socket.framesUntilClosed();
-  return codeIn(frames.at(-1));
+  return codeIn((await socket.framesUntilClosed()).at(-1));
 }
 
 /** A frame with any payload, and any length claimed for it. */
@@ -91,9 +96,7 @@ test("a wrong magic, version, cluster or token gets an error and is closed", asy
 });
 
 test("frames sent before the handshake is answered count only if it is right", async (node) => {
-  const eager = encodeFrames(...hello({ hello: { 2: 0 } }), [1, 1, "echo", 1_000, "x"]);
-  const socket = await RawSocket.connect(node.address);
-  await socket.write(eager);
+  const socket = await node.raw(...hello({ hello: { 2: 0 } }), [1, 1, "echo", 1_000, "x"]);
   assertEquals((await socket.framesUntilClosed()).map(codeIn), [null, "unauthorized"]);
 });
 
@@ -104,6 +107,11 @@ test("a client's frame above its limit is refused at its header", async (node) =
   assertEquals(node.counters.malformed, 1);
 });
 
+/** A list of so many values of one byte. */
+function listOf(count: number, byte: number): Uint8Array {
+  return concatBytes([packListHead(count), new Uint8Array(count).fill(byte)]);
+}
+
 const bombs: readonly [string, Uint8Array][] = [
   ["truncated MessagePack", new Uint8Array([0x95, 1, 1])],
   ["an extension type", new Uint8Array([0xd6, 0xff, 0, 0, 0, 0])],
@@ -111,13 +119,7 @@ const bombs: readonly [string, Uint8Array][] = [
   ["a map of four billion", new Uint8Array([0xdf, 255, 255, 255, 255])],
   ["a text of four gigabytes", new Uint8Array([0xdb, 255, 255, 255, 255])],
   ["a million levels", new Uint8Array(1_000_000).fill(0x91)],
-  [
-    "two million empty arrays",
-    concatBytes([
-      new Uint8Array([0xdd, 0, 0x1e, 0x84, 0x80]),
-      new Uint8Array(2_000_000).fill(0x90),
-    ]),
-  ],
+  ["two million empty arrays", listOf(2_000_000, 0x90)],
   ["a number instead of a frame", pack(7)],
   ["an empty frame", pack([])],
   ["an unknown channel", pack([99, 1])],
@@ -134,43 +136,35 @@ const bombs: readonly [string, Uint8Array][] = [
 ];
 
 for (const [what, payload] of bombs) {
-  Deno.test(`${what} ends its own connection only, as malformed`, async () => {
-    await beside(async (node) => {
-      const bytes = concatBytes([encodeFrames(...hello()), rawFrame(payload)]);
-      assertEquals(await answerTo(node, bytes), "malformed");
-      assertEquals(node.counters.malformed, 1);
-    });
+  test(`${what} ends its own connection only, as malformed`, async (node) => {
+    const bytes = concatBytes([encodeFrames(...hello()), rawFrame(payload)]);
+    assertEquals(await answerTo(node, bytes), "malformed");
+    assertEquals(node.counters.malformed, 1);
   });
 }
 
 test("attack: a peer's frame of empty maps takes a gigabyte", async (node) => {
-  const count = limits.peerFrameValues + 1;
-  const peer = await RawSocket.asPeer(node.address, {});
-  const header = new Uint8Array([0xdd, ...new Uint8Array(4)]);
-  new DataView(header.buffer).setUint32(1, count);
-  await peer.write(rawFrame(concatBytes([header, new Uint8Array(count).fill(0x80)])));
+  const peer = await node.rawPeer();
+  await peer.write(rawFrame(listOf(limits.peerFrameValues + 1, 0x80)));
   assertEquals((await peer.framesUntilClosed()).map(codeIn), ["malformed"]);
 });
 
 test("two calls with one number at a time are malformed", async (node) => {
-  node.rpc.handle("hang", () => new Promise(() => {}));
   const call = [1, 7, "hang", 1_000, null];
   assertEquals(await answerTo(node, encodeFrames(...hello(), call, call)), "malformed");
   await until(() => node.rpc.running === 0, "its calls no longer count");
 });
 
-Deno.test("thousands of random frames end in errors or answers, never in a crash", async () => {
+test("thousands of random frames end in errors or answers, never in a crash", async (node) => {
   const random = new Prng(31);
-  await beside(async (node) => {
-    let refused = 0;
-    for (let round = 0; round < 60; round += 1) {
-      const frames = [encodeFrames(...hello())];
-      for (let i = 0; i < 60; i += 1) frames.push(randomFrame(random));
-      frames.push(rawFrame(new Uint8Array([0xc1])));
-      if (await answerTo(node, concatBytes(frames)) === "malformed") refused += 1;
-    }
-    assertEquals(refused, 60);
-  });
+  let refused = 0;
+  for (let round = 0; round < 60; round += 1) {
+    const frames = [encodeFrames(...hello())];
+    for (let i = 0; i < 60; i += 1) frames.push(randomFrame(random));
+    frames.push(rawFrame(new Uint8Array([0xc1])));
+    if (await answerTo(node, concatBytes(frames)) === "malformed") refused += 1;
+  }
+  assertEquals(refused, 60);
 });
 
 /** Half of them almost right, so that they reach the code behind the decoder. */
@@ -185,21 +179,19 @@ function randomFrame(random: Prng): Uint8Array {
   return encodeFrames(right);
 }
 
-Deno.test("random bytes instead of a handshake are refused", async () => {
+test("random bytes instead of a handshake are refused", async (node) => {
   const random = new Prng(77);
-  await beside(async (node) => {
-    for (let round = 0; round < 150; round += 1) {
-      const bytes = new Uint8Array(5 + random.below(200)).map(() => random.below(256));
-      bytes.set([0, 0, 0, bytes.length - 4, 0x90 + random.below(16)]);
-      assertEquals(await answerTo(node, bytes), "bad_handshake");
-    }
-  });
+  for (let round = 0; round < 150; round += 1) {
+    const bytes = new Uint8Array(5 + random.below(200)).map(() => random.below(256));
+    bytes.set([0, 0, 0, bytes.length - 4, 0x90 + random.below(16)]);
+    assertEquals(await answerTo(node, bytes), "bad_handshake");
+  }
 });
 
 Deno.test("a dribbled hello gets an error and is closed in time", async () => {
   const clock = new HeldClock(limits.handshakeMs);
   await beside(async (node, client) => {
-    const dribbling = await RawSocket.connect(node.address);
+    const dribbling = await node.raw();
     const bytes = encodeFrames(...hello());
     for (let at = 0; at < 20; at += 1) await dribbling.write(bytes.subarray(at, at + 1));
     await until(() => clock.count === 1, "its handshake has begun");
@@ -213,8 +205,8 @@ Deno.test("a dribbled hello gets an error and is closed in time", async () => {
 Deno.test("a connection that never said what it speaks is closed without a word", async () => {
   const clock = new HeldClock(limits.strangerMs);
   await beside(async (node) => {
-    const silent = await RawSocket.connect(node.address);
-    const begun = await RawSocket.connect(node.address);
+    const silent = await node.raw();
+    const begun = await node.raw();
     await begun.write(Uint8Array.of(0, 0));
     await until(() => clock.count === 2, "both are accepted");
     clock.runHeld();
@@ -222,122 +214,101 @@ Deno.test("a connection that never said what it speaks is closed without a word"
     assertEquals(await begun.bytesUntilClosed(), new Uint8Array(0), "for being slow");
   }, { clock });
   await using node = new TestNode();
-  using silent = await RawSocket.connect(node.address);
+  const silent = await node.raw();
   await until(() => node.counters.connections === 1, "it is accepted");
   await node.close();
   assertEquals(await silent.bytesUntilClosed(), new Uint8Array(0), "because the server stops");
 });
 
 test("a flood of silent connections makes room for others", async (node) => {
-  const flood = await Promise.all(
-    Array.from({ length: 60 }, () => RawSocket.connect(node.address)),
-  );
+  await Promise.all(Array.from({ length: 60 }, () => node.raw()));
   await until(() => node.counters.refused >= 41, "the oldest made room");
   assert(node.counters.connections <= 20);
   using other = newClient();
   assertEquals(await other.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
-  for (const socket of flood) socket.close();
 }, { maxConnections: 20 });
 
+/** The machine's network, whose listeners accept in this way. */
+function accepting(accept: (listener: Listener) => Promise<Socket>): Sockets {
+  const listen = (address: string) => {
+    const listener = tcpSockets.listen(address);
+    return { ...listener, accept: () => accept(listener) };
+  };
+  return { ...tcpSockets, listen };
+}
+
 Deno.test("attack: refused connections that stay open take all descriptors", async () => {
-  const sockets = new CountingSockets();
+  let open = 0;
+  let mostOpen = 0;
+  const sockets = accepting(async (listener) => {
+    const socket = await listener.accept();
+    mostOpen = Math.max(mostOpen, ++open);
+    const close = () => {
+      open -= 1;
+      socket.close();
+    };
+    return wrappedSocket(socket, { close });
+  });
   await beside(async (node) => {
-    const flood = await Promise.all(Array.from({ length: 60 }, async () => {
-      const socket = await RawSocket.connect(node.address);
-      await socket.write(encodeFrames(...hello({ hello: { 0: "other" } })));
-      return socket;
-    }));
+    const refused = hello({ hello: { 0: "other" } });
+    await Promise.all(Array.from({ length: 60 }, () => node.raw(...refused)));
     await until(() => node.counters.refused >= 60, "all are refused");
-    assert(sockets.mostOpen <= 21, `${sockets.mostOpen} sockets were open at a time`);
-    for (const socket of flood) socket.close();
+    assert(mostOpen <= 21, `${mostOpen} sockets were open at a time`);
   }, { maxConnections: 20, sockets });
 });
 
 Deno.test("attack: connections that are reset before they are accepted keep others out", async () => {
   let resets = 0;
-  const listen = (address: string) => {
-    const listener = tcpSockets.listen(address);
-    const accept = () => {
-      resets += 1;
-      if (resets % 10 === 0) return listener.accept();
-      return Promise.reject(new Deno.errors.NotConnected("Transport endpoint is not connected"));
-    };
-    return { address: listener.address, accept, close: () => listener.close() };
-  };
+  const sockets = accepting((listener) => {
+    if (++resets % 10 === 0) return listener.accept();
+    return Promise.reject(new Deno.errors.NotConnected("Transport endpoint is not connected"));
+  });
   // A pause after each would never end here.
   await beside(async (node) => {
-    const silent = await RawSocket.connect(node.address);
+    await node.raw();
     await until(() => resets >= 30, "later ones are accepted");
     assertEquals(node.counters.refused, 0);
-    silent.close();
-  }, { clock: new HeldClock(50), sockets: { ...tcpSockets, listen } });
+  }, { clock: new HeldClock(50), sockets });
 });
 
 test("clients beyond the limit get an error, and a peer is still admitted", async (node) => {
-  node.rpc.handle("hang", () => new Promise(() => {}));
-  const sockets: RawSocket[] = [];
-  for (let i = 0; i < 10; i += 1) {
-    const socket = await RawSocket.connect(node.address);
-    await socket.write(encodeFrames(...hello(), [1, 1, "hang", 10_000, null]));
-    sockets.push(socket);
-  }
+  for (let i = 0; i < 10; i += 1) await node.raw(...hello(), [1, 1, "hang", 10_000, null]);
   await until(() => node.rpc.running === 10, "ten clients are busy; the idle one made room");
   assertEquals(await answerTo(node, encodeFrames(...hello())), "overloaded");
-  const peer = await RawSocket.asPeer(node.address, {});
+  await node.rawPeer();
   await until(() => node.mux.connections().length === 11, "the peer is connected");
-  for (const socket of [...sockets, peer]) socket.close();
 }, { maxConnections: 20 });
 
 test("idle clients make room for more peers than places are reserved for", async (node) => {
-  const clients: RawSocket[] = [];
-  for (let at = 0; at < 9; at += 1) clients.push(await RawSocket.connect(node.address));
-  for (const socket of clients) await socket.write(encodeFrames(...hello()));
+  for (let at = 0; at < 9; at += 1) await node.raw(...hello());
   await until(() => node.mux.connections().length === 10, "all places for clients are taken");
-  const peers: RawSocket[] = [];
-  for (let at = 0; at < 14; at += 1) {
-    peers.push(await RawSocket.asPeer(node.address, { replicaId: `r${at + 2}` }));
-  }
-  for (const socket of [...clients, ...peers]) socket.close();
+  for (let at = 0; at < 14; at += 1) await node.rawPeer({ replicaId: `r${at + 2}` });
 }, { maxConnections: 20 });
 
 test("attack: clients with unfinished frames fill the memory of a server", async (node) => {
   const length = limits.clientFrameBytes;
   const unfinished = rawFrame(new Uint8Array(length - 1).fill(0xc0), length);
   const count = Math.ceil(2 * limits.clientsBufferBytes / length);
-  const sockets: RawSocket[] = [];
-  for (let at = 0; at < count; at += 1) {
-    const socket = await RawSocket.connect(node.address);
-    sockets.push(socket);
-    await socket.write(encodeFrames(...hello())).catch(() => {});
-    await socket.write(unfinished).catch(() => {});
-  }
+  for (let at = 0; at < count; at += 1) await (await node.raw(...hello())).write(unfinished);
   const most = limits.clientsBufferBytes * 17 / 16;
   await until(() => node.counters.connections * length <= most, "enough of them are dropped");
-  for (const socket of sockets) socket.close();
 });
 
 test("hundreds of clients that send much keep their connections", async (node) => {
   node.rpc.handle("take", () => null);
   const call = encodeFrames([1, 1, "take", 10_000, new Uint8Array(64 * 1024)]);
-  const sockets: RawSocket[] = [];
   for (let at = 0; at < 600; at += 1) {
-    const socket = await RawSocket.connect(node.address);
-    sockets.push(socket);
-    await socket.write(encodeFrames(...hello()));
+    const socket = await node.raw(...hello());
     for (let sent = 0; sent < 5; sent += 1) await socket.write(call);
   }
-  const taken = () => node.counters.framesIn > 600 * 7;
-  await until(taken, "all calls have arrived");
+  await until(() => node.counters.framesIn > 600 * 7, "all calls have arrived");
   assertEquals(node.counters.connections, 601);
-  for (const socket of sockets) socket.close();
 });
 
 test("a client that never reads its answers is not read from, and costs bounded memory", async (node) => {
   node.rpc.handle("large", () => new Uint8Array(1024 * 1024));
-  const socket = await RawSocket.connect(node.address);
-  await socket.write(encodeFrames(...hello()));
-  const calls = callsOf("large", 200);
-  await socket.write(encodeFrames(...calls));
+  const socket = await node.raw(...hello());
+  await socket.send(...callsOf("large", 200));
   let before = -1;
   await until(() => {
     const answered = node.counters.framesOut;
@@ -360,9 +331,7 @@ test("attack: clients that are dropped for what they do not read leave it in the
     await allAreRead;
     return new Uint8Array(1024 * 1024);
   });
-  const socket = await RawSocket.connect(node.address);
-  const calls = callsOf("large", 64);
-  await socket.write(encodeFrames(...hello(), ...calls));
+  const socket = await node.raw(...hello(), ...callsOf("large", 64));
   await until(() => node.counters.framesOut > 30, "its queue is full");
   await until(() => node.counters.connections === 1, "its connection ends");
   const frames = await socket.framesUntilClosed();
@@ -370,10 +339,7 @@ test("attack: clients that are dropped for what they do not read leave it in the
 });
 
 test("more calls at a time than one connection may run are refused, not queued", async (node) => {
-  node.rpc.handle("hang", () => new Promise(() => {}));
-  const socket = await RawSocket.connect(node.address);
-  const calls = callsOf("hang", limits.connectionCalls + 5);
-  await socket.write(encodeFrames(...hello(), ...calls));
+  const socket = await node.raw(...hello(), ...callsOf("hang", limits.connectionCalls + 5));
   await until(() => node.counters.framesOut >= 8, "five are refused");
   assertEquals(node.rpc.running, limits.connectionCalls);
   socket.close();

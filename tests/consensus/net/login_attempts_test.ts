@@ -1,11 +1,11 @@
 import { assertEquals } from "@std/assert";
-import type { Clock } from "../../../lib/base/clock.ts";
 import type { TrilogError } from "../../../lib/base/errors.ts";
 import {
   LoginAttempts,
   networkOf,
   refusedLate,
 } from "../../../lib/consensus/net/login_attempts.ts";
+import { EagerClock } from "../../base/eager_clock.ts";
 
 class Guesses {
   nowMs = 0;
@@ -76,25 +76,15 @@ Deno.test("the many addresses of one machine count as one", () => {
 });
 
 Deno.test("a refusal takes as long for a user that does not exist as for one whose password is checked", async () => {
-  let nowMs = 0;
-  const clock: Clock = {
-    monotonicMs: () => nowMs,
-    wallMs: () => nowMs,
-    after: (delayMs, run) => {
-      nowMs += delayMs;
-      queueMicrotask(run);
-      return { cancel: () => {} };
-    },
-    nextTurn: queueMicrotask,
-  };
+  const clock = new EagerClock();
   const msOf = async (checkMs: number, isRight: boolean) => {
-    const startMs = nowMs;
+    const startMs = clock.nowMs;
     const logIn = () => {
-      nowMs += checkMs;
+      clock.nowMs += checkMs;
       if (!isRight) throw new Error("refused");
     };
     await refusedLate(clock, logIn).catch(() => {});
-    return nowMs - startMs;
+    return clock.nowMs - startMs;
   };
   assertEquals([await msOf(0, false), await msOf(7, false), await msOf(7, true)], [100, 100, 7]);
 });

@@ -69,15 +69,12 @@ Deno.test("a handler that has not ended yet keeps no place for new connections",
   };
   node.mux.register({ accepts: () => true, serve });
   try {
-    const slow = await RawSocket.connect(node.address);
+    const slow = await node.raw();
     await slow.write(KAFKA_BYTES);
     await until(() => serving, "the handler has it");
-    const flood = await Promise.all(
-      Array.from({ length: 60 }, () => RawSocket.connect(node.address)),
-    );
+    await Promise.all(Array.from({ length: 60 }, () => node.raw()));
     await until(() => node.counters.refused >= 40, "the oldest made room");
     assert(node.counters.connections <= 21);
-    for (const socket of [slow, ...flood]) socket.close();
   } finally {
     resolve();
   }
@@ -89,7 +86,7 @@ Deno.test("a connection of another protocol without a login is closed in time", 
   const mirror = new Mirror();
   mirror.admits = false;
   node.mux.register(mirror);
-  const socket = await RawSocket.connect(node.address);
+  const socket = await node.raw();
   await socket.write(KAFKA_BYTES);
   await until(() => mirror.seen.length === 1, "the handler has it");
   const { signal } = mirror.seen[0];
@@ -104,9 +101,6 @@ Deno.test("methods for peers refuse clients by name", async () => {
   node.rpc.handle("secret", () => "answered", "peers");
   using client = newClient();
   const call = () => client.call(node.address, "secret", null, { deadlineMs: 5_000 });
-  await rejectsWith(
-    "unauthorized",
-    call,
-    'Cannot call "secret": it is for servers of the cluster only',
-  );
+  const words = 'Cannot call "secret": it is for servers of the cluster only';
+  await rejectsWith("unauthorized", call, words);
 });

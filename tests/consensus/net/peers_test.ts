@@ -1,4 +1,4 @@
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { limits } from "../../../lib/base/limits.ts";
 import { unpack } from "../../../lib/base/msgpack.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -7,7 +7,6 @@ import { PROBE_INTERVAL_MS } from "../../../lib/consensus/net/peers.ts";
 import type { Socket } from "../../../lib/consensus/net/socket.ts";
 import { tcpSockets } from "../../../lib/consensus/net/tcp.ts";
 import {
-  encodeFrames,
   HeldClock,
   hello,
   newClient,
@@ -17,79 +16,74 @@ import {
   TestNode,
   until,
 } from "./helpers.ts";
+import { sleep } from "../../e2e/waiting.ts";
 
-/** Two nodes that are connected to each other. */
-async function pair(clock = new ShiftedClock()) {
-  const [left, right] = ["r1", "r2"].map((replicaId) => new TestNode({ replicaId, clock }));
-  left.peers.setAddress("r2", right.address);
-  right.peers.setAddress("r1", left.address);
-  await until(() => left.events.length > 0 && right.events.length > 0, "both are connected");
-  const close = async () => void await Promise.all([left.close(), right.close()]);
-  return { left, right, [Symbol.asyncDispose]: close };
+type Pair = { left: TestNode; right: TestNode; clock: ShiftedClock };
+
+/** Declares a test of r1 and r2, which are connected to each other. */
+function test(name: string, run: (pair: Pair) => Promise<void>): void {
+  Deno.test(name, async () => {
+    const clock = new ShiftedClock();
+    await using left = new TestNode({ replicaId: "r1", clock });
+    await using right = new TestNode({ replicaId: "r2", clock });
+    await Promise.all([left.connect("r2", right.address), right.connect("r1", left.address)]);
+    await run({ left, right, clock });
+  });
 }
 
-Deno.test("frames of many groups reach the peer in order over one connection", async () => {
-  await using both = await pair();
-  const { left, right } = both;
+/** An address at which a node has listened. */
+async function deadAddress(): Promise<string> {
+  await using gone = new TestNode();
+  return gone.address;
+}
+
+test("frames of many groups reach the peer in order over one connection", async ({ left, right }) => {
   for (let i = 0; i < 1_000; i += 1) left.peers.send("r2", `g${i % 3}`, [i, new Uint8Array([i])]);
   await until(() => right.frames.length === 1_000, "all frames are there");
   assertEquals(right.frames[4], { from: "r1", group: "g1", body: [4, new Uint8Array([4])] });
-  assertEquals(
-    right.frames.map((frame) => (frame.body as number[])[0]).every((n, i) => n === i),
-    true,
-  );
+  assert(right.frames.every(({ body }, i) => (body as number[])[0] === i));
   assertEquals(left.counters.dropped, 0);
   assertEquals(left.peers.isConnected("r2"), true);
 });
 
-Deno.test("all frames of one turn leave in one write", async () => {
-  await using both = await pair();
-  const { left, right } = both;
+test("all frames of one turn leave in one write", async ({ left, right }) => {
   const before = left.counters.writes;
   for (let i = 0; i < 100; i += 1) left.peers.send("r2", "g", i);
   await until(() => right.frames.length === 100, "all frames are there");
   assertEquals(left.counters.writes - before, 1);
 });
 
-Deno.test("a process that ends is called unreachable, once, and connected when it is back", async () => {
-  const clock = new ShiftedClock();
-  await using both = await pair(clock);
-  const { left, right } = both;
+test("a process that ends is called unreachable, once, and connected when it is back", async ({ left, right, clock }) => {
   clock.shiftMs = 3_600_000;
   assertEquals(left.peers.hasConnection("r2"), true);
   await right.close();
   await until(() => left.events.includes("unreachable r2"), "the hint is given");
   assertEquals(left.peers.hasConnection("r2"), false);
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  await sleep(100);
   assertEquals(left.events, ["connected r2", "unreachable r2"]);
   await using again = new TestNode({ replicaId: "r2", listen: right.address });
   await until(() => left.events.length === 3, "it is connected again");
   assertEquals(left.events[2], "connected r2");
-  left.peers.send("r2", "g", "hello");
-  await until(() => again.frames.length === 1, "frames arrive again");
+  await left.deliver(again, "hello");
   await again.close();
   await until(() => left.events.length === 4, "the hint is given again");
   assertEquals(left.events[3], "unreachable r2");
 });
 
 Deno.test("a peer that was never connected is not called unreachable", async () => {
-  await using gone = new TestNode({ replicaId: "r2" });
-  await gone.close();
-  await using left = new TestNode({ replicaId: "r1" });
-  left.peers.setAddress("r2", gone.address);
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  await using left = new TestNode();
+  left.peers.setAddress("r2", await deadAddress());
+  await sleep(100);
   assertEquals(left.events, []);
 });
 
 Deno.test("a peer that no membership names is answered where it listens, while it is connected", async () => {
-  await using left = new TestNode({ replicaId: "r1" });
+  await using left = new TestNode();
   await using right = new TestNode({ replicaId: "r2" });
-  right.peers.setAddress("r1", left.address);
-  await until(() => right.events.length === 1, "the stranger has connected");
+  await right.connect("r1", left.address);
   left.peers.noteAddress("r2", right.address);
   await until(() => left.events.length === 1, "it is dialled");
-  left.peers.send("r2", "g", "answer");
-  await until(() => right.frames.length === 1, "it is answered");
+  await left.deliver(right, "answer");
   right.peers.forget("r1");
   await until(() => !left.peers.isConnected("r2"), "it has gone, and is let go");
   assertEquals(left.peers.hasConnection("r2"), false);
@@ -97,14 +91,12 @@ Deno.test("a peer that no membership names is answered where it listens, while i
   assertEquals([left.counters.dropped, right.frames.length], [1, 1]);
 });
 
-Deno.test("while a connection from the peer is open, a refused redial is no hint", async () => {
-  await using both = await pair();
-  const { left, right } = both;
+test("while a connection from the peer is open, a refused redial is no hint", async ({ left, right }) => {
   // The listener goes, but the process lives: its own connection to here stays.
-  using inbound = await RawSocket.asPeer(left.address, { replicaId: "r2" });
+  const inbound = await left.rawPeer({ replicaId: "r2" });
   await until(() => left.mux.connections().length === 2, "the second connection is open");
   await right.close();
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  await sleep(100);
   assertEquals(left.events, ["connected r2"]);
   inbound.close();
   await until(() => left.events.length === 2, "the last connection is gone");
@@ -138,14 +130,14 @@ Deno.test("a peer that is forgotten during its handshake is not connected afterw
 });
 
 Deno.test("a peer that accepts a redial and says nothing is not called unreachable", async () => {
-  await using left = new TestNode({ replicaId: "r1" });
+  await using left = new TestNode();
   using listener = rawListener();
   left.peers.setAddress("r2", listener.address);
   using first = await RawSocket.accept(listener);
   await until(() => left.events.length === 1, "it is connected");
   first.close();
   using second = await listener.accept();
-  await new Promise((resolve) => setTimeout(resolve, 50));
+  await sleep(50);
   assertEquals(left.events, ["connected r2"]);
   second.close();
   await until(() => left.events.length === 2, "closed at once, it is called unreachable");
@@ -153,7 +145,7 @@ Deno.test("a peer that accepts a redial and says nothing is not called unreachab
 });
 
 Deno.test("another identity at a peer's address is reported and gets none of its frames", async () => {
-  await using left = new TestNode({ replicaId: "r1" });
+  await using left = new TestNode();
   await using wiped = new TestNode({ replicaId: "r9" });
   left.peers.setAddress("r2", wiped.address);
   await until(() => left.failures.length > 0, "the identity is reported");
@@ -163,58 +155,46 @@ Deno.test("another identity at a peer's address is reported and gets none of its
   assertEquals(left.events, []);
   assertEquals(wiped.frames, []);
   left.peers.forget("r2");
-  left.peers.setAddress("r9", wiped.address);
-  await until(() => left.events.includes("connected r9"), "the new identity is connected");
-  left.peers.send("r9", "g", "for r9");
-  await until(() => wiped.frames.length === 1, "the frame is there");
+  await left.connect("r9", wiped.address);
+  await left.deliver(wiped, "for r9");
 });
 
-Deno.test("a forgotten peer is neither dialled nor sent to", async () => {
-  await using both = await pair();
-  const { left, right } = both;
+test("a forgotten peer is neither dialled nor sent to", async ({ left, right }) => {
   left.peers.forget("r2");
   left.peers.send("r2", "g", 1);
   assertEquals([left.counters.dropped, left.peers.queuedBytes("r2")], [1, 0]);
   await until(() => right.mux.connections().length === 0, "its connection is closed");
 });
 
-Deno.test("a new address replaces the old one", async () => {
-  await using both = await pair();
-  const { left, right } = both;
+test("a new address replaces the old one", async ({ left, right }) => {
   await using moved = new TestNode({ replicaId: "r2" });
   left.peers.setAddress("r2", moved.address);
   await until(() => moved.mux.connections().length === 1, "the new address is dialled");
   await until(() => left.events.length === 2, "it is connected there");
-  left.peers.send("r2", "g", 1);
-  await until(() => moved.frames.length === 1, "frames go there");
+  await left.deliver(moved, 1);
   assertEquals(right.frames, []);
 });
 
 Deno.test("a peer that is not at its first address is found at another one", async () => {
-  await using gone = new TestNode({ replicaId: "r2" });
-  await gone.close();
+  const gone = await deadAddress();
   await using wiped = new TestNode({ replicaId: "r9" });
   await using moved = new TestNode({ replicaId: "r2" });
-  await using left = new TestNode({ replicaId: "r1" });
-  left.peers.setAddress("r2", gone.address, [wiped.address, moved.address]);
-  await until(() => left.events.includes("connected r2"), "it is connected");
-  left.peers.send("r2", "g", 1);
-  await until(() => moved.frames.length === 1, "frames go there");
+  await using left = new TestNode();
+  await left.connect("r2", gone, [wiped.address, moved.address]);
+  await left.deliver(moved, 1);
   assertEquals(wiped.frames, []);
-  left.peers.setAddress("r2", gone.address, [moved.address]);
-  left.peers.send("r2", "g", 2);
-  await until(() => moved.frames.length === 2, "the connection is kept");
+  left.peers.setAddress("r2", gone, [moved.address]);
+  // The connection is kept.
+  await left.deliver(moved, 2);
   await moved.close();
   await until(() => left.events.length === 2, "its end is noticed");
   assertEquals(left.events, ["connected r2", "unreachable r2"]);
 });
 
-Deno.test("a peer that does not read loses the newest frames, and no other peer is slowed", async () => {
-  await using both = await pair();
-  const { left, right } = both;
+test("a peer that does not read loses the newest frames, and no other peer is slowed", async ({ left, right }) => {
   using listener = rawListener();
   left.peers.setAddress("r3", listener.address);
-  using _stuck = await RawSocket.accept(listener, { replicaId: "r3" });
+  using _stuck = await RawSocket.accept(listener, "r3");
   await until(() => left.events.includes("connected r3"), "the stuck peer is connected");
   const block = new Uint8Array(1024 * 1024);
   // On a busy machine the connection may be given up before the last block: the peer answers no ping.
@@ -222,18 +202,17 @@ Deno.test("a peer that does not read loses the newest frames, and no other peer 
   for (let i = 0; i < 80; i += 1) {
     left.peers.send("r3", "g", block);
     mostQueued = Math.max(mostQueued, left.peers.queuedBytes("r3"));
-    await new Promise((resolve) => setTimeout(resolve, 1));
+    await sleep(1);
   }
   assertEquals(left.counters.dropped > 0, true);
   assertEquals(mostQueued <= limits.connectionQueueBytes, true);
   assertEquals(mostQueued > limits.connectionQueueBytes / 2, true);
-  left.peers.send("r2", "g", "quick");
-  await until(() => right.frames.length === 1, "the other peer is served");
+  await left.deliver(right, "quick");
   assertEquals(left.peers.queuedBytes("r2"), 0);
 });
 
 Deno.test("a blank node's frames count only after it joined, without a restart", async () => {
-  await using left = new TestNode({ replicaId: "r1" });
+  await using left = new TestNode();
   await using blank = new TestNode({ replicaId: "r2", clusterId: null });
   blank.peers.setAddress("r1", left.address);
   left.peers.setAddress("r2", blank.address);
@@ -246,29 +225,25 @@ Deno.test("a blank node's frames count only after it joined, without a restart",
     blank.peers.send("r1", "g", "joined");
     return left.frames.length > 0;
   }, "its frames count");
-  left.peers.send("r2", "g", "welcome");
-  await until(() => blank.frames.length === 1, "it takes frames");
+  await left.deliver(blank, "welcome");
   assertEquals(blank.frames[0].body, "welcome");
 });
 
 Deno.test("a frame between replicas is taken only from the replica that the handshake has proved", async () => {
   await using node = new TestNode();
-  using client = await RawSocket.connect(node.address);
-  await client.write(encodeFrames(...hello(), [0, "g", "r2", "body"]));
+  await node.raw(...hello(), [0, "g", "r2", "body"]);
   await until(() => node.counters.misaddressed === 1, "a client's frame is dropped");
-  using peer = await RawSocket.asPeer(node.address, { replicaId: "r2" });
-  await peer.write(encodeFrames([0, "g", "r3", "body"], [0, "g", "r2", "body"]));
+  const peer = await node.rawPeer({ replicaId: "r2" });
+  await peer.send([0, "g", "r3", "body"], [0, "g", "r2", "body"]);
   await until(() => node.frames.length === 1, "the peer's frame is taken");
   assertEquals(node.frames, [{ from: "r2", group: "g", body: "body" }]);
   assertEquals(node.counters.misaddressed, 2, "not the one in another's name");
-  using double = await RawSocket.asPeer(node.address, { replicaId: "r1" });
-  await double.write(encodeFrames([0, "g", "r1", "body"]));
+  const double = await node.rawPeer({ replicaId: "r1" });
+  await double.send([0, "g", "r1", "body"]);
   await until(() => node.counters.misaddressed === 3, "nor one in the name of this replica");
 });
 
-Deno.test("the connections of a superseded identity can be ended", async () => {
-  await using both = await pair();
-  const { left } = both;
+test("the connections of a superseded identity can be ended", async ({ left }) => {
   left.mux.disconnect("r2", new TrilogError("superseded", "Cannot keep r2: it was replaced"));
   await until(() => left.mux.connections().length === 0, "its connection is ended");
   using client = newClient();
@@ -285,7 +260,7 @@ Deno.test("a connection whose other end no longer answers is given up and dialle
   for (let probe = 0; probe < 6; probe += 1) {
     clock.runHeld();
     assertEquals(unpack(await first.payload()), [5]);
-    if (probe < 3) await first.write(encodeFrames([6]));
+    if (probe < 3) await first.send([6]);
     const answers = Math.min(probe + 1, 3);
     await until(() => left.counters.framesIn === 2 + answers, "the answer is there");
   }
@@ -300,8 +275,7 @@ Deno.test("pings between living nodes are answered", async () => {
   const clock = new HeldClock(PROBE_INTERVAL_MS);
   await using left = new TestNode({ replicaId: "r1", clock });
   await using right = new TestNode({ replicaId: "r2" });
-  left.peers.setAddress("r2", right.address);
-  await until(() => left.events.length === 1, "it is connected");
+  await left.connect("r2", right.address);
   for (let probe = 0; probe < 10; probe += 1) {
     const before = left.counters.framesIn;
     clock.runHeld();
@@ -313,8 +287,8 @@ Deno.test("pings between living nodes are answered", async () => {
 Deno.test("a peer that pinged and fell silent no longer counts as connected", async () => {
   const clock = new HeldClock(10_000);
   await using left = new TestNode({ replicaId: "r1", clock });
-  using peer = await RawSocket.asPeer(left.address, { replicaId: "r2" });
-  await peer.write(encodeFrames([5], [5]));
+  const peer = await left.rawPeer({ replicaId: "r2" });
+  await peer.send([5], [5]);
   await until(() => left.counters.framesOut === 4, "both pings are answered");
   assertEquals([clock.count, left.mux.connections().length], [1, 1]);
   clock.runHeld();
@@ -322,9 +296,7 @@ Deno.test("a peer that pinged and fell silent no longer counts as connected", as
   assertEquals(await peer.framesUntilClosed(), [[6], [6]]);
 });
 
-Deno.test("a body that the replicas stumble over ends its connection, and nothing else", async () => {
-  await using both = await pair();
-  const { left, right } = both;
+test("a body that the replicas stumble over ends its connection, and nothing else", async ({ left, right }) => {
   right.frame = () => {
     throw new TypeError("no such field");
   };
@@ -338,16 +310,13 @@ Deno.test("a body that the replicas stumble over ends its connection, and nothin
 });
 
 Deno.test("a peer's later start ends the connections of its earlier ones, and only those", async () => {
-  await using node = new TestNode({ replicaId: "r1" });
-  const open = (replicaId: string, startCounter: number) =>
-    RawSocket.asPeer(node.address, { replicaId, startCounter });
-  const first = [await open("r2", 4), await open("r2", 4), await open("r3", 4)];
+  await using node = new TestNode();
+  for (const replicaId of ["r2", "r2", "r3"]) await node.rawPeer({ replicaId, startCounter: 4 });
   await until(() => node.mux.connections().length === 3, "three are connected");
-  const later = await open("r2", 5);
+  await node.rawPeer({ replicaId: "r2", startCounter: 5 });
   await until(() => node.mux.connections().length === 2, "two are dropped");
   const left = node.mux.connections().map((peer) => `${peer.replicaId} ${peer.startCounter}`);
   assertEquals(left.sort(), ["r2 5", "r3 4"]);
-  for (const socket of [...first, later]) socket.close();
 });
 
 Deno.test("a node gets the reason of a peer's refusal, and none from a peer that is gone", async () => {
@@ -356,10 +325,8 @@ Deno.test("a node gets the reason of a peer's refusal, and none from a peer that
     replicaId: "r2",
     admitPeer: (peer) => judgeByRecord(peer, record),
   });
-  await using gone = new TestNode({ replicaId: "r3" });
-  await gone.close();
-  await using left = new TestNode({ replicaId: "r1" });
-  left.peers.setAddress("r3", gone.address);
+  await using left = new TestNode();
+  left.peers.setAddress("r3", await deadAddress());
   left.peers.setAddress("r2", right.address);
   await until(() => left.refusals.length >= 2, "it is refused at each dial");
   assertEquals([...new Set(left.refusals)], ["superseded"]);

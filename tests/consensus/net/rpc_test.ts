@@ -3,10 +3,14 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { notYet } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
-import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
-import { tokenCredential, userCredential } from "../../../lib/consensus/net/keys.ts";
+import {
+  type Credential,
+  tokenCredential,
+  userCredential,
+} from "../../../lib/consensus/net/keys.ts";
 import { PasswordKeys, verifiersOf } from "../../../lib/consensus/net/scram.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { eventually } from "../../e2e/waiting.ts";
+import { rejectsWith, throwsWith } from "../../refusals.ts";
 import {
   LOOPBACK,
   newClient,
@@ -16,7 +20,7 @@ import {
   TestNode,
   until,
 } from "./helpers.ts";
-import type { RpcClient } from "../../../lib/consensus/net/rpc_client.ts";
+import type { CallOptions, RpcClient } from "../../../lib/consensus/net/rpc_client.ts";
 
 const SOON = { deadlineMs: 5_000 };
 
@@ -26,8 +30,6 @@ interface Connected {
   /** A call of the client to the node. */
   call(method: string, params?: Packable, options?: CallOptions): Promise<Packable>;
 }
-
-type CallOptions = Parameters<RpcClient["call"]>[3];
 
 /** Declares a test with a node and a client of it. */
 function test(name: string, run: (connected: Connected) => Promise<void>): void {
@@ -43,6 +45,19 @@ function test(name: string, run: (connected: Connected) => Promise<void>): void 
 async function codeOf(call: Promise<Packable>): Promise<string> {
   const error = await assertRejects(() => call, TrilogError);
   return `${error.code}${error.outcomeUnknown ? " (unknown)" : ""}`;
+}
+
+/** What comes of a call of a new client with this credential. */
+async function echoAs(credential: Credential, node: TestNode): Promise<Packable> {
+  using client = newClient({ credential });
+  return await client.call(node.address, "echo", 1, SOON);
+}
+
+/** Makes a method that never answers; gives the signal of its last call. */
+function watched(node: TestNode): () => AbortSignal | undefined {
+  let signal: AbortSignal | undefined;
+  node.rpc.handle("hang", (_, call) => new Promise(() => signal = call.signal));
+  return () => signal;
 }
 
 test("a call is answered by its method with the values it was given", async ({ call }) => {
@@ -69,10 +84,7 @@ Deno.test("a server is not asked for what its level does not have", async () => 
 });
 
 test("ten thousand calls share one connection and few writes", async ({ node, call }) => {
-  const calls = Array.from(
-    { length: 10_000 },
-    (_, i) => call("echo", i, { deadlineMs: 60_000 }),
-  );
+  const calls = Array.from({ length: 10_000 }, (_, i) => call("echo", i, { deadlineMs: 60_000 }));
   assertEquals(await Promise.all(calls), Array.from({ length: 10_000 }, (_, i) => i));
   assertEquals(node.counters.connections, 1);
   assertLess(node.counters.writes, 500);
@@ -113,31 +125,23 @@ test("a method that does not exist is refused by name", async ({ call }) => {
 });
 
 test("a call without an answer fails at its deadline, and its handler is aborted", async ({ node, call }) => {
-  let aborted: TrilogError | null = null;
-  node.rpc.handle("hang", (_, call) =>
-    new Promise(() => {
-      call.signal.addEventListener("abort", () => aborted = call.signal.reason);
-    }));
+  const signal = watched(node);
   await call("echo", "connected");
   const code = await codeOf(call("hang", null, { deadlineMs: 200 }));
   assertEquals(code, "deadline_exceeded (unknown)");
-  await until(() => aborted !== null, "the handler was notified");
+  await until(() => signal()?.aborted === true, "the handler was notified");
   await until(() => node.rpc.running === 0, "the call no longer counts");
 });
 
 test("a call that its caller cancels stops on both sides", async ({ node, call }) => {
-  let reason: TrilogError | null = null;
-  node.rpc.handle("hang", (_, call) =>
-    new Promise(() => {
-      call.signal.addEventListener("abort", () => reason = call.signal.reason);
-    }));
+  const signal = watched(node);
   const controller = new AbortController();
   const running = call("hang", null, { ...SOON, signal: controller.signal });
   await until(() => node.rpc.running === 1, "the call runs");
   controller.abort();
   assertEquals(await codeOf(running), "cancelled (unknown)");
-  await until(() => reason !== null, "the handler was notified");
-  assertEquals((reason as TrilogError | null)?.code, "cancelled");
+  await until(() => signal()?.aborted === true, "the handler was notified");
+  assertEquals(signal()?.reason.code, "cancelled");
   assertEquals(node.rpc.running, 0);
 });
 
@@ -167,17 +171,13 @@ test("a handler reads the time that is left and the caller's principal", async (
   assertEquals(await call("who"), [true, "tester", "client", "who"]);
 });
 
-Deno.test("a server that is not there makes a call unavailable, which is certain", async () => {
-  await using node = new TestNode();
-  const { address } = node;
+test("a server that is not there makes a call unavailable, which is certain", async ({ node, call }) => {
   await node.close();
-  using client = newClient();
-  assertEquals(await codeOf(client.call(address, "echo", 1, SOON)), "unavailable");
-  assertEquals(await codeOf(client.call(address, "echo", 1, SOON)), "unavailable");
+  assertEquals(await codeOf(call("echo", 1)), "unavailable");
+  assertEquals(await codeOf(call("echo", 1)), "unavailable");
 });
 
 test("a call under way when its server dies has an unknown outcome", async ({ node, call }) => {
-  node.rpc.handle("hang", () => new Promise(() => {}));
   const running = call("hang");
   await until(() => node.rpc.running === 1, "the call runs");
   await Promise.all([
@@ -186,26 +186,17 @@ test("a call under way when its server dies has an unknown outcome", async ({ no
   ]);
 });
 
-Deno.test("calls reach a server that returned on the same address", async () => {
-  await using first = new TestNode();
-  using client = newClient();
-  assertEquals(await client.call(first.address, "echo", 1, SOON), 1);
-  await first.close();
-  await using second = new TestNode({ listen: first.address });
-  let answer: Packable = null;
-  const ask = () => client.call(second.address, "echo", 2, SOON).then((got) => answer = got);
-  for (let tries = 0; tries < 200 && answer === null; tries += 1) {
-    await ask().catch(() => new Promise((resolve) => setTimeout(resolve, 10)));
-  }
-  assertEquals(answer, 2);
+test("calls reach a server that returned on the same address", async ({ node, call }) => {
+  assertEquals(await call("echo", 1), 1);
+  await node.close();
+  await using _second = new TestNode({ listen: node.address });
+  assertEquals(await eventually("an answer", () => call("echo", 2), SOON.deadlineMs), 2);
 });
 
 Deno.test("the caller gets an error for a wrong token or cluster", async () => {
   await using node = new TestNode({ token: "secret" });
-  using wrong = newClient({ policy: clientPolicy("tester", tokenCredential("guess")) });
-  assertEquals(await codeOf(wrong.call(node.address, "echo", 1, SOON)), "unauthorized");
-  using right = newClient({ policy: clientPolicy("tester", tokenCredential("secret")) });
-  assertEquals(await right.call(node.address, "echo", 1, SOON), 1);
+  assertEquals(await codeOf(echoAs(tokenCredential("guess"), node)), "unauthorized");
+  assertEquals(await echoAs(tokenCredential("secret"), node), 1);
 });
 
 Deno.test("attack: an open connection outlives the user and the password", async () => {
@@ -219,7 +210,7 @@ Deno.test("attack: an open connection outlives the user and the password", async
     find: (name: string) => known.get(name) ?? null,
   };
   await using node = new TestNode({ users });
-  using client = newClient({ policy: clientPolicy("tester", userCredential("ann", "old")) });
+  using client = newClient({ credential: userCredential("ann", "old") });
   const call = () => client.call(node.address, "echo", 1, SOON);
   assertEquals(await call(), 1);
   known.set("ann", { ...known.get("ann")! });
@@ -250,24 +241,17 @@ Deno.test("a user logs in with the file by which an older release set the passwo
   const users = { ready: true, required: true, find: (name: string) => stored.get(name) ?? null };
   await using node = new TestNode({ users });
   for (const name of stored.keys()) {
-    using client = newClient({
-      policy: clientPolicy("tester", userCredential(name, "geheimwort ")),
-    });
-    assertEquals(await client.call(node.address, "echo", 1, SOON), 1, name);
+    assertEquals(await echoAs(userCredential(name, "geheimwort "), node), 1, name);
   }
-  using wrong = newClient({
-    policy: clientPolicy("tester", userCredential(stored.keys().next().value!, "geheim ")),
-  });
-  assertEquals(await codeOf(wrong.call(node.address, "echo", 1, SOON)), "unauthorized");
+  const wrong = userCredential(stored.keys().next().value!, "geheim ");
+  assertEquals(await codeOf(echoAs(wrong, node)), "unauthorized");
 });
 
 Deno.test("attack: a secret of 5,000 bytes is an uncaught exception", async () => {
   await using node = new TestNode({ token: "secret" });
   const long = "x".repeat(5_000);
-  using byName = newClient({ policy: clientPolicy("tester", userCredential(long, "password")) });
-  assertEquals(await codeOf(byName.call(node.address, "echo", 1, SOON)), "frame_too_large");
-  using byToken = newClient({ policy: clientPolicy("tester", tokenCredential(long)) });
-  assertEquals(await codeOf(byToken.call(node.address, "echo", 1, SOON)), "unauthorized");
+  assertEquals(await codeOf(echoAs(userCredential(long, "password"), node)), "frame_too_large");
+  assertEquals(await codeOf(echoAs(tokenCredential(long), node)), "unauthorized");
 });
 
 test("a request above the client's frame limit is refused before it leaves", async ({ call }) => {
@@ -298,10 +282,7 @@ test("a closing server lets running calls end within its grace", async ({ node, 
 
 Deno.test("two listeners cannot have the same address", async () => {
   await using node = new TestNode();
-  const error = await rejectsWith("address_in_use", async () => {
-    await Promise.resolve();
-    new TestNode({ listen: node.address });
-  });
+  const error = throwsWith("address_in_use", () => new TestNode({ listen: node.address }));
   assertEquals(error.message, `Cannot listen on ${node.address}: the address is in use`);
   assertEquals(node.address === LOOPBACK, false);
 });
@@ -330,13 +311,9 @@ Deno.test("a connection that fell silent is given up when a call waited in vain"
 
 test("calls beyond what may be queued for a connection are refused", async ({ call }) => {
   const large = new Uint8Array(1024 * 1024);
-  const calls = Array.from(
-    { length: 40 },
-    () =>
-      call("echo", large, { deadlineMs: 60_000 })
-        .then(() => "done", (error) => error.code),
-  );
-  const outcomes = await Promise.all(calls);
+  const ask = () =>
+    call("echo", large, { deadlineMs: 60_000 }).then(() => "done", ({ code }) => code);
+  const outcomes = await Promise.all(Array.from({ length: 40 }, ask));
   assertEquals([...new Set(outcomes)].sort(), ["done", "overloaded"]);
   assertEquals(outcomes.filter((outcome) => outcome === "done").length, 31);
 });

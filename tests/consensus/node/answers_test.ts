@@ -16,11 +16,7 @@ Deno.test("attack: hundreds of short questions in one frame whose answers fill t
   }
   const answering = new Answering(systemClock);
   const answersTo = (count: number, question: Uint8Array) =>
-    answering.answer({
-      questions: Array.from({ length: count }, () => question),
-      machine,
-      endMs: Infinity,
-    });
+    answering.answer({ questions: Array(count).fill(question), machine, endMs: Infinity });
   const list = kvApp.encodeQuestion({ op: "list", prefix: EMPTY_BYTES, after: EMPTY_BYTES });
   // Together they have no more memory than one of them.
   const batches = await Promise.all([answersTo(500, list), answersTo(500, list)]);

@@ -3,17 +3,17 @@
  * what it once achieved.
  */
 
-import { assertEquals, assertRejects } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { errorToWire, TrilogError } from "../../../lib/base/errors.ts";
 import { pack } from "../../../lib/base/msgpack.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import { hexOf, utf8 } from "../../../lib/base/bytes.ts";
-import { clientPolicy } from "../../../lib/consensus/net/handshake.ts";
 import { clientToken, tokenCredential } from "../../../lib/consensus/net/keys.ts";
 import { PROPOSE_METHOD } from "../../../lib/consensus/node/group_service.ts";
 import { encodeFrames, newClient, RawSocket } from "../net/helpers.ts";
 import { Nodes } from "./nodes.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 const TOKEN = "the secret of this cluster";
 
@@ -57,11 +57,9 @@ Deno.test("attack: another process takes a node's identity with a later start", 
     startCounter: Number.MAX_SAFE_INTEGER,
   };
   for (const { address } of nodes.peers.slice(0, 2)) {
-    const error = await assertRejects(() => RawSocket.asPeer(address, identity), TrilogError);
-    assertEquals(error.code, "unauthorized");
+    await rejectsWith("unauthorized", () => RawSocket.asPeer(address, identity));
     // Not even a server of the cluster may say so by mistake.
-    const mistaken = () => RawSocket.asPeer(address, identity, TOKEN);
-    assertEquals((await assertRejects(mistaken, TrilogError)).code, "bad_handshake");
+    await rejectsWith("bad_handshake", () => RawSocket.asPeer(address, identity, TOKEN));
   }
   await nodes.kill("k3");
   nodes.start("k3");
@@ -69,24 +67,7 @@ Deno.test("attack: another process takes a node's identity with a later start", 
   assertEquals(nodes.fatals, []);
 });
 
-Deno.test("attack: a client calls a method of the nodes and spoils their sessions", async () => {
-  await using nodes = new Nodes(1, TOKEN);
-  const node = nodes.start("k1");
-  await nodes.put("k1", "a");
-  const client = newClient();
-  const call = (method: string) => client.call(node.address, method, null, { deadlineMs: 5_000 });
-  for (const method of [PROPOSE_METHOD, "node.hello", "node.prepare", "node.join"]) {
-    const error = await assertRejects(() => call(method), TrilogError);
-    assertEquals([error.code, error.message], [
-      "unauthorized",
-      `Cannot call "${method}": it is for servers of the cluster only`,
-    ]);
-  }
-  await call("group.status");
-  client.close();
-});
-
-Deno.test("attack: a client with the clients' token calls what nodes have for each other", async () => {
+Deno.test("attack: a client, with or without the clients' token, calls what nodes have for each other", async () => {
   await using nodes = new Nodes(1, TOKEN);
   const { process, address } = nodes.start("k1");
   await nodes.put("k1", "a");
@@ -101,13 +82,15 @@ Deno.test("attack: a client with the clients' token calls what nodes have for ea
     "group.status",
     "node.member",
   ]);
-  const forPeers = ["group.propose", "node.hello", "node.join", "node.prepare"];
+  const forPeers = [PROPOSE_METHOD, "node.hello", "node.join", "node.prepare"];
   assertEquals(served("peers"), forPeers);
-  const credential = tokenCredential(clientToken(TOKEN));
-  const client = newClient({ policy: clientPolicy("tester", credential) });
-  for (const name of forPeers) {
-    const call = () => client.call(address, name, null, { deadlineMs: 5_000 });
-    assertEquals((await assertRejects(call, TrilogError)).code, "unauthorized", name);
+  for (const token of ["", clientToken(TOKEN)]) {
+    using client = newClient({ credential: tokenCredential(token) });
+    const call = (method: string) => client.call(address, method, null, { deadlineMs: 5_000 });
+    for (const method of forPeers) {
+      const { message } = await rejectsWith("unauthorized", () => call(method));
+      assertEquals(message, `Cannot call "${method}": it is for servers of the cluster only`);
+    }
+    await call("group.status");
   }
-  client.close();
 });

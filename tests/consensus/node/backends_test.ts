@@ -2,7 +2,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import type { Clock } from "../../../lib/base/clock.ts";
-import type { Caller } from "../../../lib/consensus/net/rpc_client.ts";
+import type { Caller, CallOptions } from "../../../lib/consensus/net/rpc_client.ts";
 import { systemClock } from "../../../lib/base/system_clock.ts";
 import {
   commandsCodec,
@@ -16,6 +16,7 @@ import {
   RemoteBackend,
 } from "../../../lib/consensus/node/backends.ts";
 import { STATUS } from "./node_status.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 /** A node that answers with what it was asked, and keeps the times it was given. */
 class Echo {
@@ -30,10 +31,8 @@ class Echo {
       return this.outcomes(commands, deadlineMs);
     }
     const { questions, stale, deadlineMs } = queriesCodec.decode(params, "questions");
-    return this.outcomes(
-      questions.map((question) => Uint8Array.of(...question, stale ? 1 : 0)),
-      deadlineMs,
-    );
+    const answers = questions.map((question) => Uint8Array.of(...question, stale ? 1 : 0));
+    return this.outcomes(answers, deadlineMs);
   }
 
   private outcomes(contents: readonly Uint8Array[], deadlineMs: number): Packable {
@@ -58,12 +57,7 @@ class Wire implements Caller {
 
   constructor(readonly nodes: Record<string, Echo | ErrorCode | Packable[]>) {}
 
-  call(
-    address: string,
-    method: string,
-    params: Packable,
-    options: { readonly deadlineMs: number },
-  ): Promise<Packable> {
+  call(address: string, method: string, params: Packable, options: CallOptions): Promise<Packable> {
     this.asked.push(address);
     this.deadlines.push(options.deadlineMs);
     const node = this.nodes[address];
@@ -89,14 +83,9 @@ Deno.test("commands, questions and status cross the wire, and leave time for the
 
 Deno.test("a node works on a call for a minute at most, however long its client would wait", () => {
   const deadlineMs = Number.MAX_SAFE_INTEGER;
-  const calls = [
-    commandsCodec.decode(commandsCodec.encode({ commands: [], deadlineMs }), "commands"),
-    queriesCodec.decode(
-      queriesCodec.encode({ questions: [], stale: false, deadlineMs }),
-      "questions",
-    ),
-  ];
-  assertEquals(calls.map((call) => call.deadlineMs), [60_000, 60_000]);
+  const call = { commands: [], questions: [], stale: false, deadlineMs };
+  assertEquals(commandsCodec.decode(commandsCodec.encode(call), "commands").deadlineMs, 60_000);
+  assertEquals(queriesCodec.decode(queriesCodec.encode(call), "questions").deadlineMs, 60_000);
 });
 
 Deno.test("what a turn brings is one call, and each command has an outcome of its own", async () => {
@@ -137,10 +126,8 @@ Deno.test("questions whose answers do not fit into one frame are asked in parts"
 Deno.test("of several ATMs the next is asked after a failure, and the one that answered is kept", async () => {
   const wire = new Wire({ a: "unavailable", b: "connection_closed", c: new Echo() });
   const remote = new RemoteBackend(wire, ["a", "b", "c"], clock);
-  for (const code of ["unavailable", "connection_closed"]) {
-    const error = await assertRejects(() => remote.command(Uint8Array.of(1), 4_000), TrilogError);
-    assertEquals(error.code, code);
-  }
+  await rejectsWith("unavailable", () => remote.command(Uint8Array.of(1), 4_000));
+  await rejectsWith("connection_closed", () => remote.command(Uint8Array.of(1), 4_000));
   await remote.command(Uint8Array.of(1), 4_000);
   await remote.command(Uint8Array.of(1), 900);
   assertEquals(wire.asked, ["a", "b", "c", "c"]);
@@ -165,24 +152,17 @@ Deno.test("an answer that is none leaves the outcome unknown, a refusal as malfo
 
 Deno.test("the node of this process is asked with the time that is left", async () => {
   const calls: unknown[] = [];
+  const note = <T>(answer: T, ...call: unknown[]) => {
+    calls.push(call);
+    return Promise.resolve(answer);
+  };
   const node: BackendNode = {
     requests: 3,
     service: {
-      command: (command, deadlineMs) => {
-        calls.push(["command", deadlineMs]);
-        return Promise.resolve(command);
-      },
-      query: (question, stale, deadlineMs) => {
-        calls.push(["query", stale, deadlineMs]);
-        return Promise.resolve(question);
-      },
+      command: (command, deadlineMs) => note(command, "command", deadlineMs),
+      query: (question, stale, deadlineMs) => note(question, "query", stale, deadlineMs),
     },
-    membership: {
-      change: (change, timeoutMs) => {
-        calls.push([change.action, change.name, timeoutMs]);
-        return Promise.resolve("voter" as const);
-      },
-    },
+    membership: { change: ({ action, name }, timeoutMs) => note("voter", action, name, timeoutMs) },
     process: { caller: new Wire({ a: ["good"] }) },
     status: () => STATUS,
   };

@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { createLogger } from "../../../lib/base/logger.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
@@ -15,6 +15,7 @@ import { JOIN_METHOD, joinAnswerCodec, joinCodec } from "../../../lib/consensus/
 import { SimClock } from "../../../lib/tools/sim/clock.ts";
 import { SimProcess } from "../../../lib/tools/sim/process.ts";
 import { VirtualTime } from "../../virtual_time.ts";
+import { codeOf } from "../../refusals.ts";
 
 const PEERS = ["a1", "a2", "a3"].map((name) => ({ name, address: `${name}:1` }));
 
@@ -72,15 +73,11 @@ class World extends VirtualTime {
   ): Member {
     const process = new SimProcess(this.scheduler, name);
     const clock = new SimClock(process);
+    const write = (line: string) => this.log.push(`${name} ${line}`);
     const bootstrap = new Bootstrap({
       role,
       clock,
-      logger: createLogger({
-        level: "info",
-        format: "text",
-        clock,
-        write: (line) => this.log.push(`${name} ${line}`),
-      }),
+      logger: createLogger({ level: "info", format: "text", clock, write }),
       caller: { call: (address, method, params) => this.call(name, address, method, params) },
       store,
       self: () => ({ name, address: `${name}:1` }),
@@ -126,12 +123,7 @@ class World extends VirtualTime {
     return store;
   }
 
-  private async call(
-    caller: string,
-    address: string,
-    method: string,
-    params: Packable,
-  ): Promise<Packable> {
+  private async call(caller: string, address: string, method: string, params: Packable) {
     await new Promise<void>((resolve) => this.scheduler.after(1, "call", resolve));
     if (this.random.chance(this.loss)) throw new TrilogError("unavailable", "Cannot call: lost");
     const member = this.members.get(address.split(":")[0]);
@@ -191,8 +183,7 @@ Deno.test("a member refuses to prepare another founding, and so does a node that
     const nodes = { [voter]: { name: "a2", address: "a2:1" } };
     return ["another", encodeMembership({ ...NO_MEMBERS, voters: [voter], nodes })];
   };
-  const refusal = (node: Bootstrap, voter: string) =>
-    (assertThrows(() => node.prepare(foundingOf(voter)), TrilogError) as TrilogError).code;
+  const refusal = (node: Bootstrap, voter: string) => codeOf(() => node.prepare(foundingOf(voter)));
   assertEquals(refusal(bootstrap, store.replicaId), "wrong_cluster");
   assertEquals([store.founding(), store.cluster], [before, "cluster1"]);
   const blank = new World().start("a1");
@@ -236,11 +227,6 @@ Deno.test("a node that waits says for which peer, at which address, and why", as
   assertEquals(bootstrap.waitingFor, reason);
 });
 
-Deno.test("a blank node that meets a member asks to be taken in and never founds", async () => {
-  const store = await (await founded()).wipe("a3");
-  assertEquals([store.cluster, store.founding()], ["cluster1", null]);
-});
-
 Deno.test("a blank node follows refusals to a leader that its --peers does not name", async () => {
   const world = await founded();
   const store = new Store("a4-1");
@@ -251,7 +237,7 @@ Deno.test("a blank node follows refusals to a leader that its --peers does not n
   assertEquals(world.named.get("a3"), ["a4-1"], "it can answer the leader");
 });
 
-Deno.test("one blank node after the other is taken in, also by those that were taken in before", async () => {
+Deno.test("a blank node that meets a member is taken in and never founds, also by those taken in before", async () => {
   const world = await founded();
   for (const { name } of PEERS) {
     const store = await world.wipe(name);
@@ -265,7 +251,7 @@ Deno.test("with lost frames, crashes and wiped nodes there is still one cluster"
     world.loss = 0.3;
     for (const { name } of PEERS) world.start(name);
     for (let round = 0; round < 6; round += 1) {
-      await world.scheduler.runUntil(world.scheduler.nowMs + world.random.below(400));
+      await world.run(world.random.below(400));
       const { name } = world.random.pick(PEERS);
       const store = world.crash(name);
       // A member that is wiped returns blank; a node is a member here only after all stored it.

@@ -1,5 +1,4 @@
 import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
 import { CatchUp, type CaughtUp } from "../../../lib/consensus/node/catch_up.ts";
 import { type Node, TestCluster } from "../multiraft/cluster.ts";
 
@@ -17,25 +16,30 @@ function watched(segmentBytes = 64 * 1024): { cluster: TestCluster; reports: Rep
 
 async function write(cluster: TestCluster, count: number): Promise<void> {
   const leader = await cluster.elected();
-  for (let at = 0; at < count; at += 1) {
-    await cluster.settle(cluster.replica(leader).propose(utf8(`value ${at}`)));
-  }
+  for (let at = 0; at < count; at += 1) await cluster.put(leader, `value ${at}`);
 }
 
-Deno.test("a replica that was away reports how many entries it got, and from which leader", async () => {
-  const { cluster, reports } = watched();
+/** A follower misses so many entries and returns; `before`: the leader's last index when it left. */
+async function missing(count: number, segmentBytes?: number) {
+  const { cluster, reports } = watched(segmentBytes);
   await write(cluster, 3);
   const leader = await cluster.elected();
-  const away = cluster.nodes.find((node) => node !== leader)!;
+  const [away] = cluster.others(leader);
   await cluster.level();
   reports.length = 0;
   cluster.kill(away);
-  await write(cluster, 11);
+  const replica = cluster.replica(leader);
+  const before = replica.raft.lastIndex;
+  await write(cluster, count);
   cluster.restart(away);
   await cluster.level();
-  assertEquals(reports.map(({ node, entries, from }) => ({ node, entries, from })), [
-    { node: away.id, entries: 11, from: leader.id },
-  ]);
+  const reported = reports.map(({ node, entries, from }) => [node, entries, from]);
+  return { reported, away, leader, replica, before };
+}
+
+Deno.test("a replica that was away reports how many entries it got, and from which leader", async () => {
+  const { reported, away, leader } = await missing(11);
+  assertEquals(reported, [[away.id, 11, leader.id]]);
 });
 
 Deno.test("entries that arrive as they are made, a restart and a rest are no catching up", async () => {
@@ -44,10 +48,8 @@ Deno.test("entries that arrive as they are made, a restart and a rest are no cat
   await cluster.run(5_000);
   await write(cluster, 5);
   await cluster.level();
-  const leader = await cluster.elected();
-  const follower = cluster.nodes.find((node) => node !== leader)!;
-  cluster.kill(follower);
-  cluster.restart(follower);
+  const [follower] = cluster.others(await cluster.elected());
+  cluster.reboot([follower]);
   await cluster.run(3_000);
   await write(cluster, 5);
   await cluster.level();
@@ -55,19 +57,7 @@ Deno.test("entries that arrive as they are made, a restart and a rest are no cat
 });
 
 Deno.test("entries that come in a snapshot count as well", async () => {
-  const { cluster, reports } = watched(4_096);
-  await write(cluster, 3);
-  const leader = await cluster.elected();
-  const away = cluster.nodes.find((node) => node !== leader)!;
-  await cluster.level();
-  reports.length = 0;
-  cluster.kill(away);
-  const before = cluster.replica(leader).raft.lastIndex;
-  await write(cluster, 300);
-  cluster.restart(away);
-  await cluster.level();
-  assert(cluster.replica(leader).status().firstIndex > before, "the log no longer reaches back");
-  assertEquals(reports.map(({ node, entries }) => ({ node, entries })), [
-    { node: away.id, entries: cluster.replica(leader).raft.lastIndex - before },
-  ]);
+  const { reported, away, leader, replica, before } = await missing(300, 4_096);
+  assert(replica.status().firstIndex > before, "the log no longer reaches back");
+  assertEquals(reported, [[away.id, replica.raft.lastIndex - before, leader.id]]);
 });

@@ -1,7 +1,14 @@
-/** A machine that shows what sessions let through. */
+/** A machine that shows what sessions let through, and a service around it. */
 
 import { EMPTY_BYTES, textOf } from "../../../lib/base/bytes.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
+import type { Clock } from "../../../lib/base/clock.ts";
+import { Prng } from "../../../lib/base/prng.ts";
+import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
+import {
+  GroupService,
+  type GroupServiceOptions,
+} from "../../../lib/consensus/node/group_service.ts";
 
 /** Answers each command with itself, and notes it. */
 export class Echo implements StateMachine {
@@ -23,4 +30,21 @@ export class Echo implements StateMachine {
     return EMPTY_BYTES;
   }
   restore(): void {}
+}
+
+/** The service of a node whose replica leads and has these parts; null: it has no replica. */
+export function serviceOf(
+  clock: Clock,
+  parts: object | null,
+  more: Partial<GroupServiceOptions> = {},
+): GroupService {
+  const replica = parts && Object.assign(parts, { isLeader: true, missingQuorum: () => null });
+  return new GroupService({
+    clock,
+    random: new Prng(3),
+    caller: { call: () => Promise.reject(new Error("not used")) },
+    replica: () => replica as Replica | null,
+    addressOf: () => undefined,
+    ...more,
+  });
 }

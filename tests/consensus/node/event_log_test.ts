@@ -4,6 +4,7 @@ import { createLogger, type LogLevel } from "../../../lib/base/logger.ts";
 import { openSessionCommand, sessionCommand } from "../../../lib/consensus/node/sessions.ts";
 import { EventLog } from "../../../lib/consensus/node/event_log.ts";
 import { type Node, TestCluster, TIMING } from "../multiraft/cluster.ts";
+import { append, askEmpty } from "../raft/requests.ts";
 
 interface Line {
   readonly node: string;
@@ -11,11 +12,8 @@ interface Line {
   readonly [field: string]: unknown;
 }
 
-/** A cluster whose nodes write their stories into one list. */
-function loggedCluster(
-  leaseMs: number,
-  level: LogLevel = "debug",
-): { cluster: TestCluster; lines: Line[] } {
+/** A cluster with a leader, whose nodes write their logs into one list. */
+async function loggedCluster(leaseMs: number, level: LogLevel = "debug") {
   const lines: Line[] = [];
   const observer = (node: Node) => {
     const write = (line: string) => lines.push(JSON.parse(line));
@@ -26,7 +24,11 @@ function loggedCluster(
   };
   const lease = { leaseMs, clockErrorRatio: 0 };
   const cluster = new TestCluster(3, ["g"], 1, { lease, observer });
-  return { cluster, lines };
+  return { cluster, lines, leader: await cluster.elected() };
+}
+
+function linesOf(lines: readonly Line[], node: Node, message: string): Line[] {
+  return lines.filter((line) => line.node === node.id && line.message === message);
 }
 
 function messagesOf(lines: readonly Line[], node: Node): string[] {
@@ -34,8 +36,7 @@ function messagesOf(lines: readonly Line[], node: Node): string[] {
 }
 
 Deno.test("a campaign, its votes, the wait for older leases and the no-op are logged", async () => {
-  const { cluster, lines } = loggedCluster(700);
-  const leader = await cluster.elected();
+  const { cluster, lines, leader } = await loggedCluster(700);
   await cluster.level();
   const own = messagesOf(lines, leader);
   const order = [
@@ -48,22 +49,18 @@ Deno.test("a campaign, its votes, the wait for older leases and the no-op are lo
   const places = order.map((message) => own.indexOf(message));
   assert(!places.includes(-1), own.join("; "));
   assertEquals(places, [...places].sort((left, right) => left - right));
-  const others = cluster.nodes.filter((node) => node !== leader);
   const votes = lines.filter(({ message }) => message === "vote granted");
   assert(votes.every((vote) => vote.for === leader.id && vote.term === 1));
   assert(votes.length >= 1);
-  for (const node of others) {
+  for (const node of cluster.others(leader)) {
     assert(messagesOf(lines, node).includes("AppendEntries accepted"));
-    const committed = lines.find((line) =>
-      line.node === node.id && line.message === "entry committed as follower"
-    );
+    const committed = linesOf(lines, node, "entry committed as follower").at(0);
     assertEquals([committed?.index, committed?.term, committed?.entry], [1, 1, "no-op"]);
   }
 });
 
 Deno.test("a heartbeat renews the lease; without a quorum that fails, and the leader steps down", async () => {
-  const { cluster, lines } = loggedCluster(200);
-  const leader = await cluster.elected();
+  const { cluster, lines, leader } = await loggedCluster(200);
   await cluster.run(500);
   assert(messagesOf(lines, leader).includes("sending a heartbeat and renewing the lease"));
   lines.length = 0;
@@ -75,8 +72,7 @@ Deno.test("a heartbeat renews the lease; without a quorum that fails, and the le
 });
 
 Deno.test("without leases a heartbeat renews none, and no leader waits", async () => {
-  const { cluster, lines } = loggedCluster(0);
-  const leader = await cluster.elected();
+  const { cluster, lines, leader } = await loggedCluster(0);
   await cluster.run(200);
   const own = messagesOf(lines, leader);
   assert(own.includes("sending a heartbeat"));
@@ -84,42 +80,29 @@ Deno.test("without leases a heartbeat renews none, and no leader waits", async (
 });
 
 Deno.test("committed commands are logged in the words of their system", async () => {
-  const { cluster, lines } = loggedCluster(0);
-  const leader = await cluster.elected();
+  const { cluster, lines, leader } = await loggedCluster(0);
   const replica = cluster.replica(leader);
   await cluster.settle(replica.propose(openSessionCommand()));
-  const run = (sequence: number, commands: Uint8Array[]) =>
-    cluster.settle(replica.propose(
-      sessionCommand({ session: 2, sequence, lowestUnacknowledged: 1, commands }),
-    ));
-  await run(1, [utf8("x")]);
+  const request = { session: 2, sequence: 1, lowestUnacknowledged: 1, commands: [utf8("x")] };
+  await cluster.settle(replica.propose(sessionCommand(request)));
   await cluster.level();
   for (const node of cluster.nodes) {
     const as = node === leader ? "leader" : "follower";
-    const entries = lines.filter((line) =>
-      line.node === node.id && line.message === `entry committed as ${as}`
-    ).map(({ entry }) => entry);
+    const entries = linesOf(lines, node, `entry committed as ${as}`).map(({ entry }) => entry);
     assertEquals(entries, ["no-op", "session", "a command"]);
   }
 });
 
 Deno.test("a wrong log is rejected, and a vote is denied, by name", async () => {
-  const { cluster, lines } = loggedCluster(0);
-  const leader = await cluster.elected();
+  const { cluster, lines, leader } = await loggedCluster(0);
   await cluster.level();
-  const [follower] = cluster.nodes.filter((node) => node !== leader);
-  const envelope = { from: leader.id, to: follower.id, term: cluster.replica(leader).raft.term };
-  const replica = cluster.replica(follower);
-  const prev = { index: 99, term: 1 };
-  const append = { kind: "append_request", prev, entries: [], commit: 0, round: 9, leaseMs: 0 };
-  replica.step({ kind: "message", message: { ...append, ...envelope } as never });
-  const vote = {
-    kind: "vote_request",
-    preVote: false,
-    last: { index: 0, term: 0 },
-    transfer: true,
-  };
-  replica.step({ kind: "message", message: { ...vote, ...envelope, term: 9 } as never });
+  const [follower] = cluster.others(leader);
+  const { term } = cluster.replica(leader).raft;
+  const messages = [
+    append(leader.id, follower.id, { term, prev: { index: 99, term: 1 }, round: 9 }),
+    askEmpty(leader.id, follower.id, { transfer: true }),
+  ];
+  for (const message of messages) cluster.replica(follower).step({ kind: "message", message });
   await cluster.run(20);
   const own = lines.filter((line) => line.node === follower.id);
   const rejected = own.find(({ message }) => message === "AppendEntries rejected");
@@ -129,8 +112,7 @@ Deno.test("a wrong log is rejected, and a vote is denied, by name", async () => 
 });
 
 Deno.test("the silence of a quiescent group is no failure", async () => {
-  const { cluster, lines } = loggedCluster(0);
-  const leader = await cluster.elected();
+  const { cluster, lines, leader } = await loggedCluster(0);
   await cluster.until("it rests", () => cluster.replica(leader).quiescent);
   await cluster.run(1_000);
   await cluster.settle(cluster.replica(leader).propose(openSessionCommand()));
@@ -139,8 +121,7 @@ Deno.test("the silence of a quiescent group is no failure", async () => {
 });
 
 Deno.test("at info a busy group writes a line a second of each kind, with the number of lines that it replaces", async () => {
-  const { cluster, lines } = loggedCluster(0, "info");
-  const leader = await cluster.elected();
+  const { cluster, lines, leader } = await loggedCluster(0, "info");
   await cluster.level();
   const replica = cluster.replica(leader);
   await cluster.settle(replica.propose(openSessionCommand()));
@@ -151,9 +132,7 @@ Deno.test("at info a busy group writes a line a second of each kind, with the nu
     await cluster.settle(replica.propose(openSessionCommand()));
   }
   await cluster.run(3_000);
-  const committed = lines.filter((line) =>
-    line.node === leader.id && line.message === "entry committed as leader"
-  );
+  const committed = linesOf(lines, leader, "entry committed as leader");
   assert(committed.length <= 8, `${committed.length} lines`);
   const counted = committed.reduce((sum, line) => sum + Number(line.count ?? 1), 0);
   assertEquals(counted, count);

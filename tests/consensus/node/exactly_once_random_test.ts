@@ -5,33 +5,15 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { EMPTY_BYTES, textOf, utf8 } from "../../../lib/base/bytes.ts";
+import { utf8 } from "../../../lib/base/bytes.ts";
 import { sleep } from "../../../lib/base/clock.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
-import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
-import { GroupService } from "../../../lib/consensus/node/group_service.ts";
+import type { GroupService } from "../../../lib/consensus/node/group_service.ts";
 import { openSessionCommand, SessionMachine } from "../../../lib/consensus/node/sessions.ts";
 import { VirtualClock } from "../../virtual_time.ts";
-
-/** Counts how often it carried out each command. */
-class Counting implements StateMachine {
-  readonly times = new Map<string, number>();
-  apply(command: Uint8Array): string {
-    const text = textOf(command);
-    this.times.set(text, (this.times.get(text) ?? 0) + 1);
-    return `${text} done`;
-  }
-  query(): Uint8Array {
-    return EMPTY_BYTES;
-  }
-  snapshot(): Uint8Array {
-    return EMPTY_BYTES;
-  }
-  restore(): void {}
-}
+import { Echo, serviceOf } from "./echo.ts";
 
 const lost = () => new TrilogError("outcome_unknown", "Cannot answer: leadership was lost");
 /** Faults end then. */
@@ -39,26 +21,15 @@ const CALM_AFTER_MS = 5_000;
 
 class RandomGroup {
   readonly clock = new VirtualClock();
-  readonly machine = new Counting();
+  readonly machine = new Echo();
   readonly service: GroupService;
   private readonly sessions: SessionMachine;
   private index = 0;
 
   constructor(private readonly random: Prng) {
     this.sessions = new SessionMachine(this.machine, 1 + random.below(3));
-    const replica = {
-      isLeader: true,
-      machine: this.machine,
-      propose: (command: Uint8Array) => this.propose(command),
-      missingQuorum: () => null,
-    };
-    this.service = new GroupService({
-      clock: this.clock,
-      random,
-      caller: { call: () => Promise.reject(new Error("not used")) },
-      replica: () => replica as unknown as Replica,
-      addressOf: () => undefined,
-    });
+    const propose = (command: Uint8Array) => this.propose(command);
+    this.service = serviceOf(this.clock, { propose }, { random });
   }
 
   commit(command: Uint8Array): Packable {
@@ -104,10 +75,10 @@ Deno.test("no command is carried out twice, and a certain outcome is certain, wh
       const times = group.machine.times.get(`${number}`) ?? 0;
       const which = `seed ${seed}, command ${number}: ${outcome}`;
       assert(times <= 1, which);
-      if (!(outcome instanceof TrilogError)) assertEquals([outcome, times], [`${number} done`, 1]);
+      if (!(outcome instanceof TrilogError)) assertEquals([outcome, times], [utf8(`${number}`), 1]);
       else if (!outcome.outcomeUnknown) assertEquals(times, 0, which);
     }
     const last = group.clock.settle(group.service.command(utf8("last"), 3_000));
-    assertEquals(await last, "last done");
+    assertEquals(await last, utf8("last"));
   }
 });

@@ -2,14 +2,12 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { EMPTY_BYTES, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { Prng } from "../../../lib/base/prng.ts";
-import { GroupService } from "../../../lib/consensus/node/group_service.ts";
-import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
 import { answerOf } from "../../../lib/consensus/node/turn_batches.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { answerText } from "../multiraft/answer_text.ts";
-import { Echo } from "./echo.ts";
+import { Echo, serviceOf } from "./echo.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 /**
  * A node that leads; `fails` says what becomes of an answer that the machine has given. The proposal
@@ -31,20 +29,7 @@ function leadingNode(fails: (index: number) => TrilogError | null, refused: numb
     const failure = fails(index);
     return failure === null ? Promise.resolve({ answer }) : Promise.reject(failure);
   };
-  const service = new GroupService({
-    clock,
-    random: new Prng(3),
-    caller: { call: () => Promise.reject(new Error("not used")) },
-    replica: () =>
-      ({
-        isLeader: true,
-        machine,
-        propose,
-        readBarrier,
-        missingQuorum: () => null,
-      }) as unknown as Replica,
-    addressOf: () => undefined,
-  });
+  const service = serviceOf(clock, { machine, propose, readBarrier });
   return { clock, machine, service, entries: () => index, barriers: () => barriers };
 }
 
@@ -68,16 +53,15 @@ Deno.test("the commands of a call may overtake each other, and their outcomes ke
 });
 
 const lost = () => new TrilogError("outcome_unknown", "Cannot answer: lost");
+const noLeader = () => new TrilogError("unavailable", "Cannot reach the leader: none is known");
 
 Deno.test("a command whose outcome is unknown at its deadline is not run under another session", async () => {
   let healed = false;
   // Entry 1 opens the session; every answer after it is lost until the deadline.
   const { clock, machine, service } = leadingNode((index) => index === 1 || healed ? null : lost());
   const command = service.command(utf8("pay"), 1_000);
-  clock.after(1_000, () => {
-    healed = true;
-  });
-  const { code } = await assertRejects(() => clock.settle(command), TrilogError) as TrilogError;
+  clock.after(1_000, () => healed = true);
+  const { code } = await assertRejects(() => clock.settle(command), TrilogError);
   healed = true;
   assertEquals([code, machine.commands], ["outcome_unknown", ["pay"]]);
   assertEquals(answerText(await clock.settle(service.command(utf8("next"), 1_000))), "next");
@@ -86,15 +70,11 @@ Deno.test("a command whose outcome is unknown at its deadline is not run under a
 
 Deno.test("a command with time left outlasts the session that a hurried one could not open", async () => {
   let isReachable = false;
-  const { clock, service } = leadingNode(() =>
-    isReachable ? null : new TrilogError("unavailable", "Cannot reach the leader: none is known")
-  );
+  const { clock, service } = leadingNode(() => isReachable ? null : noLeader());
   const hurried = service.command(utf8("a"), 300);
   hurried.catch(() => {});
   const patient = service.command(utf8("b"), 3_000);
-  clock.after(1_000, () => {
-    isReachable = true;
-  });
+  clock.after(1_000, () => isReachable = true);
   assertEquals(answerText(await clock.settle(patient)), "b");
   await assertRejects(() => hurried, TrilogError, "Cannot reach");
 });
@@ -102,21 +82,17 @@ Deno.test("a command with time left outlasts the session that a hurried one coul
 Deno.test("a command that may have happened once is never reported as certainly not done", async () => {
   // The first attempt loses its answer, the others find no leader.
   const { clock, machine, service } = leadingNode((index) =>
-    index === 1
-      ? null
-      : index === 2
-      ? lost()
-      : new TrilogError("unavailable", "Cannot reach the leader: none is known")
+    index === 1 ? null : index === 2 ? lost() : noLeader()
   );
   const command = service.command(utf8("pay"), 1_000);
-  const { code } = await assertRejects(() => clock.settle(command), TrilogError) as TrilogError;
+  const { code } = await assertRejects(() => clock.settle(command), TrilogError);
   assertEquals([code, machine.commands], ["outcome_unknown", ["pay"]]);
 });
 
 Deno.test("attack: a command that no frame to a follower can hold ends the leader", async () => {
   const { clock, service, entries } = leadingNode(() => null);
   const command = service.command(new Uint8Array(limits.peerFrameBytes), 1_000);
-  const { code } = await assertRejects(() => clock.settle(command), TrilogError) as TrilogError;
+  const { code } = await assertRejects(() => clock.settle(command), TrilogError);
   const proposal = service.servePropose([new Uint8Array(limits.peerFrameBytes - 100)]);
   await assertRejects(() => proposal, TrilogError, "Cannot replicate command");
   assertEquals([code, entries()], ["frame_too_large", 1], "one entry opens the session");
@@ -124,13 +100,7 @@ Deno.test("attack: a command that no frame to a follower can hold ends the leade
 
 Deno.test("attack: requests to a node without a cluster fill its memory while they wait", async () => {
   const clock = new VirtualClock();
-  const service = new GroupService({
-    clock,
-    random: new Prng(3),
-    caller: { call: () => Promise.reject(new Error("not used")) },
-    replica: () => null,
-    addressOf: () => undefined,
-  });
+  const service = serviceOf(clock, null);
   const request = new Uint8Array(1024 * 1024);
   const commands = Array.from({ length: 100 }, () => service.command(request, 1_000));
   const questions = Array.from({ length: 100 }, () => service.query(request, false, 1_000));
@@ -140,14 +110,12 @@ Deno.test("attack: requests to a node without a cluster fill its memory while th
     const taken = codes.indexOf("overloaded");
     assertEquals([taken > 60, taken < 70], [true, true], `${taken} were taken`);
   }
-  const { code } = await assertRejects(() => clock.settle(service.query(request)), TrilogError);
-  assertEquals(code, "unavailable", "there is room again");
+  // There is room again.
+  await rejectsWith("unavailable", () => clock.settle(service.query(request)));
 });
 
 Deno.test("commands that wait for a quorum keep no question from its answer", async () => {
-  const { clock, service } = leadingNode(() =>
-    new TrilogError("unavailable", "Cannot reach the leader: none is known")
-  );
+  const { clock, service } = leadingNode(noLeader);
   const command = new Uint8Array(1024 * 1024);
   const commands = Array.from({ length: 100 }, () => service.command(command, 1_000));
   const ended = Promise.allSettled(commands);
@@ -173,21 +141,12 @@ Deno.test("questions that take several turns are answered under a lease while ot
     return EMPTY_BYTES;
   };
   const replica = {
-    isLeader: true,
     get mayAnswerAlone() {
       return !isBehind;
     },
     machine: { query },
-    missingQuorum: () => null,
   };
-  const service = new GroupService({
-    clock,
-    random: new Prng(3),
-    caller: { call: () => Promise.reject(new Error("not used")) },
-    replica: () => replica as unknown as Replica,
-    addressOf: () => undefined,
-    reads: "lease",
-  });
+  const service = serviceOf(clock, replica, { reads: "lease" });
   const questions = Array.from({ length: 20 }, () => EMPTY_BYTES);
   assertEquals(await clock.settle(service.queries(questions, false, 1_000)), questions);
 });

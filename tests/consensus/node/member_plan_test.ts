@@ -141,11 +141,7 @@ Deno.test("an invited name is taken in as a learner, then as one voter more", ()
   assertEquals(join("e", "a b c", { invited }), "a b c + e");
   assertEquals(join("e", "a b c + e", { behind: "e" }), "wait");
   assertEquals(join("e", "a b c + e"), "a b c e", "a later leader needs no invitation");
-  assertMatch(
-    join("e:e@5", "a b c", { invited }),
-    /^invalid_membership: /,
-    "it is for one address",
-  );
+  assertMatch(join("e:e@5", "a b c", { invited }), /^invalid_membership: /, "for one address");
 });
 
 /** `agoMs`: since the roll call. */

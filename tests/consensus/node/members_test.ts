@@ -1,7 +1,6 @@
 /** Joins, replacements and removals on virtual time, with the nodes' member services. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
@@ -12,6 +11,8 @@ import { MemberService } from "../../../lib/consensus/node/member_service.ts";
 import type { MemberChange, MemberState } from "../../../lib/consensus/node/protocol.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
 import { type Node, Register, TestCluster, TIMING } from "../multiraft/cluster.ts";
+import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 const TAKEOVER_MS = 10_000;
 const QUIESCENT = "Cannot take in n4 yet: the group was quiescent";
@@ -54,9 +55,7 @@ class Club {
     const node = this.cluster.running.find((other) => other.address === address);
     await new Promise<void>((resolve) => this.cluster.scheduler.after(1, "call", resolve));
     if (node === undefined) throw new TrilogError("unavailable", "Cannot call: none is there");
-    return await this.services.get(node)!.serve(params, {
-      signal: new AbortController().signal,
-    });
+    return await this.services.get(node)!.serve(params, new AbortController());
   }
 
   /** Starts a node whose disk is empty. */
@@ -70,13 +69,18 @@ class Club {
     return this.cluster.leader();
   }
 
+  /** The leader's. */
+  get replica(): Replica {
+    return this.cluster.replica(this.leader!);
+  }
+
   get voters(): readonly string[] {
-    return this.cluster.replica(this.leader!).raft.membership.voters;
+    return this.replica.raft.membership.voters;
   }
 
   /** Ids of the members that have or had this name, sorted. */
   identities(name: string): readonly string[] {
-    return identitiesOf(this.cluster.replica(this.leader!).raft.membership, name).sort();
+    return identitiesOf(this.replica.raft.membership, name).sort();
   }
 
   /** The refusal of one request for a place under `name`, or null. */
@@ -99,9 +103,9 @@ class Club {
     everyMs = 500,
   ): Promise<string[]> {
     const refusals = new Set<string>();
-    const endMs = this.cluster.scheduler.nowMs + withinMs;
+    const endMs = this.cluster.nowMs + withinMs;
     while (!done()) {
-      assert(this.cluster.scheduler.nowMs < endMs, `in time; ${[...refusals].join("; ")}`);
+      assert(this.cluster.nowMs < endMs, `in time; ${[...refusals].join("; ")}`);
       if (this.leader !== undefined) refusals.add(this.ask(node, name)?.message ?? "");
       await this.cluster.run(everyMs);
     }
@@ -119,15 +123,14 @@ class Club {
 
   async isSettled(): Promise<void> {
     await this.cluster.until("the membership is settled", () => {
-      return this.leader !== undefined && isSettled(this.cluster.replica(this.leader).status());
+      return this.leader !== undefined && isSettled(this.replica.status());
     });
   }
 }
 
 async function started(): Promise<Club> {
   const club = new Club();
-  const leader = await club.cluster.elected();
-  await club.cluster.settle(club.cluster.replica(leader).propose(utf8("first")));
+  await club.cluster.put(await club.cluster.elected(), "first");
   return club;
 }
 
@@ -140,6 +143,16 @@ function follower(club: Club): Node {
 async function learns(club: Club, node: Node, name: string): Promise<void> {
   await club.asks(node, name, () => club.identities(name).includes(node.id), 8_000, 5);
   assert(!club.voters.includes(node.id), "it is a learner");
+}
+
+/** A follower's process has ended, and a blank one learns at its address under its name. */
+async function wiped() {
+  const club = await started();
+  const old = follower(club);
+  club.cluster.kill(old);
+  const node = club.blank("x1", old.address);
+  await learns(club, node, old.id);
+  return { club, old, node };
 }
 
 const isIn = (club: Club, id: string) => club.leader !== undefined && club.voters.includes(id);
@@ -155,7 +168,7 @@ Deno.test("an invitation survives its leader, and a snapshot", async () => {
   const node = club.blank("n4");
   await club.asks(node, "n4", () => isIn(club, "n4"));
   const copy = new SessionMachine(new Register());
-  copy.restore(club.cluster.replica(club.leader!).machine.snapshot() as Uint8Array);
+  copy.restore(club.replica.machine.snapshot() as Uint8Array);
   assertEquals(copy.invitations.get("n4")?.address, "n4:1");
 });
 
@@ -196,25 +209,16 @@ Deno.test("processes with empty disks that end one after the other leave one ide
 Deno.test("a holder that returns before the swap keeps its vote and gets its name back", async () => {
   const club = await started();
   const old = follower(club);
-  const others = club.cluster.nodes.filter((node) => node !== old);
-  const cut = () =>
-    others.forEach(({ id }) => {
-      club.cluster.network.cut(old.id, id);
-      club.cluster.network.cut(id, old.id);
-    });
-  cut();
+  club.cluster.isolate(old);
   const node = club.blank("x1");
-  await club.change({ action: "replace", name: old.id, address: node.address, replaces: old.id })
-    .catch(() => {});
+  const replace = { action: "replace", name: old.id, address: "x1:1", replaces: old.id } as const;
+  await club.change(replace).catch(() => {});
   await club.cluster.run(1_000);
-  await club.change({ action: "replace", name: old.id, address: node.address, replaces: old.id });
+  await club.change(replace);
   await learns(club, node, old.id);
   club.cluster.kill(node);
   club.cluster.network.heal();
-  await club.asks(old, old.id, () => {
-    const { nodes } = club.cluster.replica(club.leader!).raft.membership;
-    return nodes[old.id].name === old.id;
-  });
+  await club.asks(old, old.id, () => club.replica.raft.membership.nodes[old.id].name === old.id);
   await club.isSettled();
   assertEquals(club.identities(old.id), [old.id]);
   assertEquals(club.voters.length, 3);
@@ -226,23 +230,15 @@ Deno.test("a node that asks while the members are changing is not bound to the c
   club.cluster.kill(old);
   const node = club.blank("x1", old.address);
   await club.cluster.run(1_000);
-  const { voters, learners, nodes } = club.cluster.replica(club.leader!).raft.membership;
+  const { voters, learners, nodes } = club.replica.raft.membership;
   const moved = { ...nodes, [old.id]: { name: old.id, address: "elsewhere:1" } };
-  const change = club.cluster.replica(club.leader!).changeMembers({
-    voters,
-    learners,
-    nodes: moved,
-  });
+  const change = club.replica.changeMembers({ voters, learners, nodes: moved });
   assertMatch(club.ask(node, old.id)?.message ?? "", /the members are changing/);
   await club.cluster.settle(change);
 });
 
 Deno.test("the next leader goes on with a learner that asks again", async () => {
-  const club = await started();
-  const old = follower(club);
-  club.cluster.kill(old);
-  const node = club.blank("x1", old.address);
-  await learns(club, node, old.id);
+  const { club, old, node } = await wiped();
   club.cluster.network.cut(club.leader!.id, node.id);
   const former = club.leader!;
   const next = club.cluster.running.find((other) => other !== former && other !== node)!;
@@ -260,23 +256,15 @@ Deno.test("a paused holder keeps its name from a process elsewhere until a long 
   const old = follower(club);
   old.process.pause();
   const node = club.blank("x1");
-  const askedMs = club.cluster.scheduler.nowMs;
-  const refusals = await club.asks(
-    node,
-    old.id,
-    () => club.identities(old.id).includes("x1"),
-    2 * TAKEOVER_MS,
-  );
-  assert(club.cluster.scheduler.nowMs - askedMs >= TAKEOVER_MS);
+  const askedMs = club.cluster.nowMs;
+  const isLearning = () => club.identities(old.id).includes("x1");
+  const refusals = await club.asks(node, old.id, isLearning, 2 * TAKEOVER_MS);
+  assert(club.cluster.nowMs - askedMs >= TAKEOVER_MS);
   assertMatch(refusals.join(), /silent, and is replaced after 10 s/);
 });
 
 Deno.test("a name is removed with all its identities, whichever node is asked", async () => {
-  const club = await started();
-  const old = follower(club);
-  club.cluster.kill(old);
-  const node = club.blank("x1", old.address);
-  await learns(club, node, old.id);
+  const { club, old, node } = await wiped();
   club.cluster.kill(node);
   assertEquals(await club.change({ action: "remove", name: old.id }, follower(club)), "removed");
   assertEquals(club.identities(old.id), []);
@@ -309,7 +297,7 @@ Deno.test("a leader that is to be removed hands over, and its invitation ends wi
   await club.change({ action: "add", name: "n4", address: "n4:1" });
   const node = club.blank("n4");
   await club.asks(node, "n4", () => isIn(club, "n4"));
-  club.cluster.replica(club.leader!).transferLeadership("n4");
+  club.replica.transferLeadership("n4");
   await club.cluster.until("n4 leads", () => club.leader?.id === "n4");
   await club.cluster.elected();
   assertEquals(await club.change({ action: "remove", name: "n4" }), "removed");
@@ -332,8 +320,7 @@ Deno.test("a repeat of a replacement is recognised, and a member replaces none",
   const wrong = { ...replace, replaces: club.leader!.id };
   for (const name of ["n4", present]) {
     const change = { ...wrong, name, address: `${name}:1` };
-    const error = await assertRejects(() => club.change(change), TrilogError, "a member already");
-    assertEquals(error.code, "invalid_membership");
+    await rejectsWith("invalid_membership", () => club.change(change), "a member already");
   }
   assertEquals(club.voters.length, 3);
 });

@@ -86,13 +86,8 @@ Deno.test("the only voter keeps its rotted log, although --peers names other nod
   const voters = [replicaId];
   await replica.changeMembers({ voters, learners: [], nodes: replica.raft.membership.nodes });
   await nodes.until("it is alone", () => replica.status().membership.outgoing.length === 0);
-  leader.process.options.onFatal(
-    new TrilogError("corrupt", "Cannot read entry 7: it has rotted"),
-  );
-  await nodes.until(
-    "it has ended",
-    () => nodes.fatals.some((fatal) => fatal.includes("entry 7")),
-  );
+  leader.process.options.onFatal(new TrilogError("corrupt", "Cannot read entry 7: it has rotted"));
+  await nodes.until("it has ended", () => nodes.fatals.some((fatal) => fatal.includes("entry 7")));
   assertEquals(readIdentity(nodes.disk(name))!.replicaId, replicaId);
 });
 

@@ -1,15 +1,12 @@
 /** Nodes of a replicated machine on real sockets and directories. */
 
-import { assert } from "@std/assert";
 import { join } from "@std/path";
-import { sleep } from "../../../lib/base/clock.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import type { NodeInfo } from "../../../lib/consensus/raft/types.ts";
 import { Node, type NodeOptions } from "../../../lib/consensus/node/node.ts";
 import { DenoDisk } from "../../../lib/consensus/storage/deno_disk.ts";
 import { freePort, isFree } from "../../e2e/ports.ts";
-import { PATIENCE_MS, serverOptions } from "../../real_time.ts";
+import { eventually, PATIENCE_MS, serverOptions } from "../../real_time.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
 import { Register } from "../multiraft/cluster.ts";
 
@@ -19,6 +16,7 @@ export class Nodes {
   readonly running = new Map<string, Node>();
   /** Why nodes asked to end, in order. */
   readonly fatals: string[] = [];
+  readonly until = eventually;
   private readonly root = temporaryDirectory();
 
   constructor(count: number, private readonly token = "") {
@@ -44,7 +42,6 @@ export class Nodes {
       token: this.token,
       openToClients: true,
       disk: this.disk(name),
-
       onFatal: (error) => this.fatals.push(`${name}: ${error}`),
       group: "register",
       machine: () => new Register(),
@@ -65,10 +62,8 @@ export class Nodes {
 
   /** Waits for a node that leads, and gives its name. */
   async leader(): Promise<string> {
-    const find = () => [...this.running.keys()].find((name) => this.role(name) === "leader");
-    let name: string | undefined;
-    await this.until("a node leads", () => (name = find()) !== undefined);
-    return name!;
+    const leads = (name: string) => this.role(name) === "leader";
+    return await eventually("a node leads", () => this.running.keys().find(leads));
   }
 
   async kill(name: string): Promise<void> {
@@ -85,14 +80,6 @@ export class Nodes {
 
   directory(name: string): string {
     return join(this.root, name);
-  }
-
-  async until(what: string, holds: () => boolean): Promise<void> {
-    const endMs = systemClock.monotonicMs() + PATIENCE_MS;
-    while (!holds()) {
-      assert(systemClock.monotonicMs() < endMs, `not within ${PATIENCE_MS} ms: ${what}`);
-      await sleep(systemClock, 10);
-    }
   }
 
   /** Sets the register through a node. */

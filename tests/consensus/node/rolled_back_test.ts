@@ -1,54 +1,41 @@
 /** A data directory that was put back to an earlier state although its start counter looks right. */
 
-import { assert, assertEquals } from "@std/assert";
-import { utf8 } from "../../../lib/base/bytes.ts";
-import { TrilogError } from "../../../lib/base/errors.ts";
-import type {
-  AppendResponse,
-  HeartbeatResponse,
-  VoteResponse,
-} from "../../../lib/consensus/raft/types.ts";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import type { AppendResponse, HeartbeatResponse } from "../../../lib/consensus/raft/types.ts";
 import { Acknowledged } from "../../../lib/consensus/multiraft/acknowledged.ts";
 import { type Node, TestCluster } from "../multiraft/cluster.ts";
+import { appended, granted } from "../raft/requests.ts";
+import { rejectsWith } from "../../refusals.ts";
+
+type DiskState = ReturnType<Node["disk"]["snapshotState"]>;
 
 async function put(cluster: TestCluster, leader: Node, count: number): Promise<void> {
-  for (let at = 0; at < count; at += 1) {
-    await cluster.settle(cluster.replica(leader).propose(utf8(`v${at}`)));
-  }
+  for (let at = 0; at < count; at += 1) await cluster.put(leader, `v${at}`);
 }
 
-function followerOf(cluster: TestCluster, leader: Node): Node {
-  return cluster.running.find((node) => node !== leader)!;
-}
-
-/** Runs until `node` ended; its reason. */
-async function ended(cluster: TestCluster, node: Node): Promise<TrilogError> {
-  const done = await cluster.scheduler.runUntil(
-    cluster.scheduler.nowMs + 5_000,
-    () => node.fatal !== null,
+/** Starts a node again on an earlier state of its disk; it must end as rolled back, in these words. */
+async function putBack(cluster: TestCluster, node: Node, copy: DiskState): Promise<string> {
+  cluster.kill(node);
+  node.disk.restoreState(copy);
+  cluster.restart(node);
+  const { message } = await rejectsWith(
+    "rolled_back",
+    () => cluster.runTo(cluster.nowMs + 5_000, () => node.fatal !== null),
   );
-  assert(done, `${node.id} goes on`);
-  const { fatal } = node;
-  node.fatal = null;
-  assert(fatal instanceof TrilogError, String(fatal));
-  return fatal;
+  assert(node.fatal !== null, `${node.id} goes on`);
+  return message;
 }
 
 Deno.test("a copy taken while a follower ran and put back before its next start is refused", async () => {
   const cluster = new TestCluster(3);
   const leader = await cluster.elected();
-  const follower = followerOf(cluster, leader);
+  const [follower] = cluster.others(leader);
   await put(cluster, leader, 10);
   const copy = follower.disk.snapshotState();
   await put(cluster, leader, 20);
   await cluster.level();
   const { index } = cluster.replica(follower).status().last;
-  cluster.kill(follower);
-  follower.disk.restoreState(copy);
-  cluster.restart(follower);
-  const error = await ended(cluster, follower);
-  assertEquals(error.code, "rolled_back");
-  assert(error.message.includes(`stored entry ${index} in term`), error.message);
+  assertStringIncludes(await putBack(cluster, follower, copy), `stored entry ${index} in term`);
 });
 
 Deno.test("a copy taken while a leader ran and put back before its next start is refused", async () => {
@@ -60,12 +47,7 @@ Deno.test("a copy taken while a leader ran and put back before its next start is
   await cluster.level();
   const { index } = cluster.replica(leader).status().last;
   await cluster.run(100);
-  cluster.kill(leader);
-  leader.disk.restoreState(copy);
-  cluster.restart(leader);
-  const error = await ended(cluster, leader);
-  assertEquals(error.code, "rolled_back");
-  assert(error.message.includes(`it stored entry ${index} in term`), error.message);
+  assertStringIncludes(await putBack(cluster, leader, copy), `it stored entry ${index} in term`);
 });
 
 Deno.test("a former leader that is put back is refused by the next one, which had its vote", async () => {
@@ -80,10 +62,7 @@ Deno.test("a former leader that is put back is refused by the next one, which ha
   await cluster.level();
   await put(cluster, next, 5);
   await cluster.level();
-  cluster.kill(old);
-  old.disk.restoreState(copy);
-  cluster.restart(old);
-  assertEquals((await ended(cluster, old)).code, "rolled_back");
+  await putBack(cluster, old, copy);
 });
 
 Deno.test("restarts after kills and power losses are no rolled-back directories", async () => {
@@ -91,9 +70,8 @@ Deno.test("restarts after kills and power losses are no rolled-back directories"
   for (let round = 0; round < 6; round += 1) {
     const leader = await cluster.elected();
     await put(cluster, leader, 5);
-    const victim = round % 2 === 0 ? followerOf(cluster, leader) : leader;
-    cluster.kill(victim, round % 3 === 0 ? "power" : "kill");
-    cluster.restart(victim);
+    const victim = round % 2 === 0 ? cluster.others(leader)[0] : leader;
+    cluster.reboot([victim], round % 3 === 0 ? "power" : "kill");
     await cluster.run(500);
     await cluster.level();
   }
@@ -102,33 +80,17 @@ Deno.test("restarts after kills and power losses are no rolled-back directories"
 const between = { from: "f", to: "l" };
 
 function accepted(term: number, match: number): AppendResponse {
-  return {
-    kind: "append_response",
-    ...between,
-    term,
-    round: 1,
-    prevIndex: 0,
-    match,
-    hint: null,
-  };
+  return appended("f", "l", { term, match });
 }
 
-function voted(term: number): VoteResponse {
-  const vote = {
-    kind: "vote_response",
-    preVote: false,
-    granted: true,
-    remainingLeaseMs: 0,
-  } as const;
-  return { ...vote, ...between, term, requestTerm: term };
-}
+const openedWith = (term: number, index: number) => new Acknowledged({ index, term });
 
 function synced(term: number, lastSynced: number): HeartbeatResponse {
   return { kind: "heartbeat_response", ...between, term, round: 1, lastSynced };
 }
 
 Deno.test("what was promised counts within its term, and against what the log was opened with", () => {
-  const leader = new Acknowledged({ index: 0, term: 0 });
+  const leader = openedWith(0, 0);
   leader.heard(accepted(3, 50));
   leader.heard(accepted(3, 40));
   leader.heard(accepted(2, 90));
@@ -136,19 +98,14 @@ Deno.test("what was promised counts within its term, and against what the log wa
   assertEquals([leader.heard(synced(3, 50)), leader.heard(synced(3, 49))], [false, true]);
   assertEquals(leader.heard(synced(4, 10)), false, "another leader may have replaced them");
   const [claim] = leader.of("f");
-  const openedWith = (term: number, index: number) => new Acknowledged({ index, term });
   assertEquals(openedWith(3, 50).isForgotten(claim), false);
   assertEquals(openedWith(3, 49).isForgotten(claim), true);
   assertEquals(openedWith(2, 90).isForgotten(claim), true, "it forgot a term");
-  assertEquals(
-    openedWith(4, 10).isForgotten(claim),
-    false,
-    "a later leader may have replaced them",
-  );
+  assertEquals(openedWith(4, 10).isForgotten(claim), false, "a later leader may replace them");
 });
 
 Deno.test("a claim about this start's own promises, or those of an earlier life, is no accusation", () => {
-  const follower = new Acknowledged({ index: 10, term: 3 });
+  const follower = openedWith(3, 10);
   follower.sent(accepted(3, 70));
   assertEquals(follower.isForgotten({ index: 70, term: 3 }), false);
   assertEquals(follower.isForgotten({ index: 71, term: 3 }), true);
@@ -160,19 +117,19 @@ Deno.test("a claim about this start's own promises, or those of an earlier life,
 
 Deno.test("a leader's heartbeat promises what it has stored, and nothing while its term is not durable", () => {
   const beat = { kind: "heartbeat_request", ...between, round: 1, leaseMs: 0, commit: 0 } as const;
-  const follower = new Acknowledged({ index: 0, term: 0 });
+  const follower = openedWith(0, 0);
   follower.heard({ ...beat, term: 4, synced: 0 });
   assertEquals(follower.of("f"), []);
   follower.heard({ ...beat, term: 4, synced: 30 });
   const [claim] = follower.of("f");
-  assertEquals(new Acknowledged({ index: 29, term: 4 }).isForgotten(claim), true);
-  assertEquals(new Acknowledged({ index: 30, term: 4 }).isForgotten(claim), false);
-  assertEquals(new Acknowledged({ index: 29, term: 5 }).isForgotten(claim), false);
+  assertEquals(openedWith(4, 29).isForgotten(claim), true);
+  assertEquals(openedWith(4, 30).isForgotten(claim), false);
+  assertEquals(openedWith(5, 29).isForgotten(claim), false);
 });
 
 Deno.test("promises of a later term hide none of an earlier one", () => {
-  const member = new Acknowledged({ index: 0, term: 0 });
-  const back = new Acknowledged({ index: 10, term: 3 });
+  const member = openedWith(0, 0);
+  const back = openedWith(3, 10);
   member.heard(accepted(3, 50));
   back.sent(accepted(4, 60));
   member.heard(accepted(4, 60));
@@ -181,8 +138,8 @@ Deno.test("promises of a later term hide none of an earlier one", () => {
 
 Deno.test("promises of eight terms are remembered, and one that was forgotten is no accusation", () => {
   const terms = [1, 2, 3, 4, 5, 6, 7, 8, 9];
-  const member = new Acknowledged({ index: 0, term: 0 });
-  const back = new Acknowledged({ index: 0, term: 1 });
+  const member = openedWith(0, 0);
+  const back = openedWith(1, 0);
   for (const term of terms) {
     member.heard(accepted(term, term));
     back.sent(accepted(term, term));
@@ -192,9 +149,9 @@ Deno.test("promises of eight terms are remembered, and one that was forgotten is
 });
 
 Deno.test("a vote is remembered as well", () => {
-  const candidate = new Acknowledged({ index: 0, term: 0 });
-  candidate.heard(voted(7));
+  const candidate = openedWith(0, 0);
+  candidate.heard(granted("f", "l", { term: 7, preVote: false, requestTerm: 7 }));
   const [claim] = candidate.of("f");
-  assertEquals(new Acknowledged({ index: 90, term: 6 }).isForgotten(claim), true);
-  assertEquals(new Acknowledged({ index: 90, term: 7 }).isForgotten(claim), false);
+  assertEquals(openedWith(6, 90).isForgotten(claim), true);
+  assertEquals(openedWith(7, 90).isForgotten(claim), false);
 });

@@ -1,19 +1,14 @@
-import { assertEquals, assertRejects } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { GroupService } from "../../../lib/consensus/node/group_service.ts";
-import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
 import { SessionWindow } from "../../../lib/consensus/node/session_window.ts";
 import { VirtualClock } from "../../virtual_time.ts";
 import { answerText } from "../multiraft/answer_text.ts";
-import { Echo } from "./echo.ts";
-
-async function turn(): Promise<void> {
-  for (let at = 0; at < 5; at += 1) await Promise.resolve();
-}
+import { Echo, serviceOf } from "./echo.ts";
+import { rejectsWith } from "../../refusals.ts";
 
 Deno.test("numbers are given out in order while the window has room", async () => {
   const window = new SessionWindow(new VirtualClock(), 3);
@@ -30,16 +25,16 @@ Deno.test("commands that find no room wait in order of arrival", async () => {
   await window.take(1_000);
   const taken: [string, number][] = [];
   for (const name of ["a", "b", "c"]) {
-    void window.take(1_000).then((sequence) => taken.push([name, sequence]));
+    void window.take(2_000).then((sequence) => taken.push([name, sequence]));
   }
   window.release(2);
-  await turn();
+  await clock.run(0);
   assertEquals(taken, [], "number 1 still holds the window");
   window.release(1);
-  await turn();
+  await clock.run(0);
   assertEquals(taken, [["a", 3], ["b", 4]]);
   window.release(3);
-  await turn();
+  await clock.run(0);
   assertEquals(taken.at(-1), ["c", 5]);
   assertEquals(clock.pendingTimers, 0);
 });
@@ -48,11 +43,8 @@ Deno.test("a command that never finds room is refused for certain, and leaves it
   const clock = new VirtualClock();
   const window = new SessionWindow(clock, 1);
   await window.take(1_000);
-  const error = await assertRejects(
-    () => clock.settle(window.take(clock.monotonicMs() + 50)),
-    TrilogError,
-  );
-  assertEquals([error.code, error.outcomeUnknown], ["overloaded", false]);
+  const late = () => clock.settle(window.take(clock.monotonicMs() + 50));
+  assertEquals((await rejectsWith("overloaded", late)).outcomeUnknown, false);
   window.release(1);
   assertEquals(await window.take(clock.monotonicMs() + 50), 2);
 });
@@ -71,13 +63,7 @@ Deno.test("a thousand commands in flight at one node are all carried out, each o
     if (random.chance(0.1)) throw new TrilogError("outcome_unknown", "Cannot answer: lost");
     return { answer };
   };
-  const service = new GroupService({
-    clock,
-    random,
-    caller: { call: () => Promise.reject(new Error("not used")) },
-    replica: () => ({ isLeader: true, propose }) as unknown as Replica,
-    addressOf: () => undefined,
-  });
+  const service = serviceOf(clock, { propose }, { random });
   const texts = Array.from({ length: 1_024 }, (_, at) => `command ${at}`);
   const answers = await clock.settle(
     Promise.all(texts.map((text) => service.command(utf8(text)))),

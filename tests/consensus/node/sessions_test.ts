@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { equalBytes, textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { pack } from "../../../lib/base/msgpack.ts";
+import { pack, type Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {
   commandsOf,
@@ -14,7 +14,6 @@ import {
 } from "../../../lib/consensus/node/sessions.ts";
 import type { StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { answerText } from "../multiraft/answer_text.ts";
-import type { Packable } from "../../../lib/base/msgpack.ts";
 import { codeOf } from "../../refusals.ts";
 
 /** Appends every command to a text and answers with all of it. */
@@ -154,12 +153,8 @@ Deno.test("malformed commands are refused, never thrown", () => {
   const log = new Log();
   const random = new Prng(1);
   const session = log.open();
-  const right = sessionCommand({
-    session,
-    sequence: 1,
-    lowestUnacknowledged: 1,
-    commands: [utf8("a")],
-  });
+  const commands = [utf8("a")];
+  const right = sessionCommand({ session, sequence: 1, lowestUnacknowledged: 1, commands });
   for (let round = 0; round < 500; round += 1) {
     const broken = right.slice(0, random.below(right.length + 1));
     if (broken.length > 0) broken[random.below(broken.length)] ^= 1 << random.below(8);

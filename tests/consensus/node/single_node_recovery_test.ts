@@ -1,6 +1,6 @@
 /** A node's directory that becomes that of a cluster of one, interrupted anywhere. */
 
-import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { EntryKind } from "../../../lib/consensus/raft/types.ts";
@@ -18,7 +18,7 @@ import {
   IDENTITY_FILE,
 } from "../../../lib/consensus/storage/layout.ts";
 import { openSegmentLog } from "../../../lib/consensus/storage/segment_log.ts";
-import { rejectsWith } from "../../refusals.ts";
+import { rejectsWith, throwsWith } from "../../refusals.ts";
 import { temporaryDirectory } from "../../surroundings.ts";
 import { membershipOf } from "../storage/fixtures.ts";
 
@@ -52,7 +52,7 @@ class DyingDisk extends DenoDisk {
 }
 
 /** The directory of `a1` with 50 entries in its log. */
-function makeNode(root: string, group = "atm", count = 50): void {
+function makeNode(group = "atm", root = temporaryDirectory(), count = 50): string {
   const disk = new DenoDisk(root);
   const directory = openDataDirectory(disk, { name: "a1", newReplicaId: () => "r1" });
   directory.prepare({ cluster: CLUSTER, membership: members });
@@ -69,6 +69,7 @@ function makeNode(root: string, group = "atm", count = 50): void {
   log.append({ term: 2, vote: "r1", commit: count - 10 }, entries);
   log.close();
   directory.close();
+  return root;
 }
 
 const options = {
@@ -78,7 +79,7 @@ const options = {
   commands: () => [utf8("last")],
 };
 
-function assertRecovered(root: string, cluster: string, group: string): void {
+function assertRecovered(root: string, cluster = "00000000000000ff", group = "atm"): void {
   const disk = new DenoDisk(root);
   assertEquals(verifyDirectory(disk), []);
   const { replicaId, superseded, founding, cluster: own } = readIdentity(disk)!;
@@ -99,19 +100,17 @@ function assertRecovered(root: string, cluster: string, group: string): void {
 }
 
 Deno.test("the node is alone under a new identity in a new cluster, and the old files are kept", async () => {
-  const root = temporaryDirectory();
-  makeNode(root);
+  const root = makeNode();
   const { log: { last, hardState } } = readStoredNode(new DenoDisk(root));
   assertEquals([last.index, hardState.commit], [50, 40]);
   const { setAside } = await recoverSingleNode(new DenoDisk(root), options);
-  assertRecovered(root, "00000000000000ff", "atm");
+  assertRecovered(root);
   const kept = new DenoDisk(`${root}/${setAside}`);
   assertEquals([readIdentity(kept)!.replicaId, groupNumbers(kept)], ["r1", [1]]);
 });
 
 Deno.test("a group whose cluster's id others hold on to keeps it", async () => {
-  const root = temporaryDirectory();
-  makeNode(root, "metadata");
+  const root = makeNode("metadata");
   await recoverSingleNode(new DenoDisk(root), options);
   assertRecovered(root, CLUSTER, "metadata");
 });
@@ -120,38 +119,34 @@ Deno.test("interrupted anywhere, no node starts on half of it, and the same agai
   interruptedAnywhere(makeNode));
 
 Deno.test("the same where an operator removed the first of two earlier set-aside directories", () =>
-  interruptedAnywhere((root) => {
-    makeNode(root);
-    makeNode(`${root}/set-aside-00000002`, "atm", 20);
+  interruptedAnywhere(() => {
+    const root = makeNode();
+    makeNode("atm", `${root}/set-aside-00000002`, 20);
+    return root;
   }));
 
-async function interruptedAnywhere(make: (root: string) => void): Promise<void> {
+async function interruptedAnywhere(make: () => string): Promise<void> {
   let interrupted = 0;
   for (let renames = 0;; renames += 1) {
     let done = false;
-    const root = temporaryDirectory();
-    make(root);
+    const root = make();
     try {
       await recoverSingleNode(new DyingDisk(root, renames), options);
       done = true;
     } catch (thrown) {
-      assert(
-        thrown instanceof Error && thrown.message.includes("the process died"),
-        String(thrown),
-      );
+      assertStringIncludes(String(thrown), "the process died");
       interrupted += 1;
       assertWholeOrRefused(root);
       await recoverSingleNode(new DenoDisk(root), options);
     }
-    assertRecovered(root, "00000000000000ff", "atm");
+    assertRecovered(root);
     if (done) break;
   }
   assert(interrupted >= 5, `${interrupted} places to die`);
 }
 
 Deno.test("without room for the old files' new place it changes nothing, and leaves no copy", async () => {
-  const root = temporaryDirectory();
-  makeNode(root);
+  const root = makeNode();
   const disk = new DenoDisk(root);
   const makeDirectory = disk.makeDirectory.bind(disk);
   disk.makeDirectory = (path) => {
@@ -164,8 +159,7 @@ Deno.test("without room for the old files' new place it changes nothing, and lea
 });
 
 Deno.test("without room for the new identity it fails, and the same again finishes it", async () => {
-  const root = temporaryDirectory();
-  makeNode(root);
+  const root = makeNode();
   const disk = new DenoDisk(root);
   const open = disk.open.bind(disk);
   disk.open = (path, mode) => {
@@ -175,13 +169,12 @@ Deno.test("without room for the new identity it fails, and the same again finish
   await rejectsWith("disk_full", () => recoverSingleNode(disk, options));
   assertWholeOrRefused(root);
   await recoverSingleNode(new DenoDisk(root), options);
-  assertRecovered(root, "00000000000000ff", "atm");
+  assertRecovered(root);
 });
 
 Deno.test("a lost identity is no interrupted attempt: earlier files do not replace the log", async () => {
-  const root = temporaryDirectory();
-  makeNode(root);
-  makeNode(`${root}/set-aside-00000001`, "atm", 20);
+  const root = makeNode();
+  makeNode("atm", `${root}/set-aside-00000001`, 20);
   const disk = new DenoDisk(root);
   disk.remove(IDENTITY_FILE);
   await assertRejects(() => recoverSingleNode(disk, options), TrilogError);
@@ -202,10 +195,7 @@ function assertWholeOrRefused(root: string): void {
 
 Deno.test("a blank directory, a broker's and a damaged one are refused", async () => {
   const root = temporaryDirectory();
-  assertEquals(
-    assertThrows(() => readStoredNode(new DenoDisk(root)), TrilogError).code,
-    "invalid_argument",
-  );
-  makeNode(root, "p/1/0@1");
+  throwsWith("invalid_argument", () => readStoredNode(new DenoDisk(root)));
+  makeNode("p/1/0@1", root);
   await rejectsWith("invalid_argument", () => recoverSingleNode(new DenoDisk(root), options));
 });

@@ -17,10 +17,7 @@ Deno.test("a checkpoint that is taken behind an uncommitted membership stores th
   }
   await cluster.level();
   const applied = replica.appliedIndex;
-  for (const other of cluster.nodes) {
-    cluster.network.cut(leader.id, other.id);
-    cluster.network.cut(other.id, leader.id);
-  }
+  cluster.isolate(leader);
   const voters = membership.voters.slice(0, 2);
   replica.changeMembers({ ...membership, voters }).catch(() => {});
   const stored = () => replica.checkpoints.list().findLast(({ last }) => last.index === applied);

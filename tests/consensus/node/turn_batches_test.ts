@@ -1,4 +1,4 @@
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import {
   answerOf,
@@ -93,10 +93,5 @@ Deno.test("a content with little time left does not shorten that of others", asy
 Deno.test("the answer of a single content is returned, its error thrown", () => {
   assertEquals(answerOf([Uint8Array.of(1)]), Uint8Array.of(1));
   const error = new TrilogError("overloaded", "Cannot do it: so the test says");
-  try {
-    answerOf([error]);
-  } catch (thrown) {
-    return assertEquals(thrown, error);
-  }
-  throw new Error("nothing was thrown");
+  assertEquals(assertThrows(() => answerOf([error])), error);
 });

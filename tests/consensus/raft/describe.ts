@@ -4,16 +4,14 @@ import { displayText } from "../../../lib/base/bytes.ts";
 import {
   type Entry,
   EntryKind,
+  type HardState,
   type LogId,
   type Membership,
   type Message,
-} from "../../../lib/consensus/raft/types.ts";
-import type {
-  HardState,
-  Outcome,
-  RaftStatus,
-  Ready,
-  SnapshotMeta,
+  type Outcome,
+  type RaftStatus,
+  type Ready,
+  type SnapshotMeta,
 } from "../../../lib/consensus/raft/types.ts";
 
 /** Longest command data that is shown whole. */

@@ -66,12 +66,8 @@ export interface Durable {
 }
 
 export function blankDisk(membership: Membership): Durable {
-  return {
-    hardState: { term: 0, vote: null, commit: 0 },
-    snapshot: null,
-    entries: [],
-    baseMembership: membership,
-  };
+  const hardState = { term: 0, vote: null, commit: 0 };
+  return { hardState, snapshot: null, entries: [], baseMembership: membership };
 }
 
 /** A disk whose log has these terms, from index 1 on; the term of the hard state is the last one. */
@@ -105,9 +101,7 @@ export function initialOf(disk: Durable, applied = baseOf(disk).index): InitialS
   const base = baseOf(disk);
   const termRuns: TermRun[] = base.index > 0 ? [[base.term, base.index]] : [];
   for (const { term, index } of entries) {
-    if (termRuns.length === 0 || termRuns[termRuns.length - 1][0] !== term) {
-      termRuns.push([term, index]);
-    }
+    if (termRuns.at(-1)?.[0] !== term) termRuns.push([term, index]);
   }
   return {
     hardState,

@@ -32,9 +32,7 @@ class Script {
 
   private readonly commands: Record<string, (words: string[]) => void> = {
     cluster: (words) => this.make(words),
-    wait: ([ms]) => {
-      this.cluster.nowMs += Number(ms);
-    },
+    wait: ([ms]) => this.cluster.nowMs += Number(ms),
     tick: ([id]) => this.cluster.step(id, { kind: "tick" }),
     advance: ([ms, ids]) => this.cluster.advance(Number(ms), ids?.split(",")),
     elect: ([id]) => this.quietly(() => this.cluster.elect(id)),
@@ -47,16 +45,12 @@ class Script {
     apply: ([id]) => this.cluster.apply(id),
     fetch: ([id]) => this.cluster.fetch(id),
     snapshot: ([id, how]) => this.cluster.sendSnapshots(id, how !== "fails"),
-    deliver: (words) => {
-      this.cluster.deliverAll(picker(words));
-    },
+    deliver: (words) => this.cluster.deliverAll(picker(words)),
     drop: (words) => this.cluster.drop(picker(words)),
     propose: ([id, text, count]) => {
       for (let left = Number(count ?? 1); left > 0; left -= 1) this.cluster.propose(id, text);
     },
-    read: ([id]) => {
-      this.cluster.read(id);
-    },
+    read: ([id]) => this.cluster.read(id),
     change: ([id, ...words]) => {
       const { voters, learners } = lists(words);
       this.cluster.change(id, targetOf(voters ?? [], learners ?? []));
@@ -88,12 +82,8 @@ class Script {
       blanks: blanks ?? [],
       options: options as Partial<RaftOptions>,
     });
-    this.cluster.onReady = (node, ready) => {
-      this.lines.push(`${node.id} ${describeReady(ready)}`);
-    };
-    this.cluster.onDeliver = (message) => {
-      this.lines.push(`deliver ${describeMessage(message)}`);
-    };
+    this.cluster.onReady = (node, ready) => this.lines.push(`${node.id} ${describeReady(ready)}`);
+    this.cluster.onDeliver = (message) => this.lines.push(`deliver ${describeMessage(message)}`);
   }
 
   private quietly(act: () => void): void {

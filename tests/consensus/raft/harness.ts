@@ -35,9 +35,7 @@ import {
 
 export class TestNode {
   readonly id: ReplicaId;
-  readonly options: RaftOptions;
   raft!: Raft;
-  disk: Durable;
   /** Readys taken whose content is not yet durable, oldest first. */
   unsynced: Ready[] = [];
   /** Entries handed out and not yet reported as applied. */
@@ -49,10 +47,8 @@ export class TestNode {
   outcomes: Outcome[] = [];
   alive = true;
 
-  constructor(options: RaftOptions, disk: Durable) {
+  constructor(readonly options: RaftOptions, public disk: Durable) {
     this.id = options.id;
-    this.options = options;
-    this.disk = disk;
   }
 
   get status(): RaftStatus {
@@ -244,11 +240,8 @@ export class Cluster {
       const arrives = ok && snapshot !== null && (this.nodes.get(to)?.alive ?? false) &&
         !this.cut.has(`${id}>${to}`);
       if (arrives) {
-        const { term } = node.status;
-        this.step(to, {
-          kind: "message",
-          message: { kind: "snapshot_installed", from: id, to, term, meta: snapshot },
-        });
+        const installed = { from: id, to, term: node.status.term, meta: snapshot };
+        this.step(to, { kind: "message", message: { kind: "snapshot_installed", ...installed } });
       }
       this.step(id, { kind: "snapshot_sent", to, ok: arrives });
     }
@@ -284,6 +277,14 @@ export class Cluster {
   /** Loses the messages under way that `unwanted` picks. */
   drop(unwanted: (message: Message) => boolean = () => true): void {
     this.network = this.network.filter((message) => !unwanted(message));
+  }
+
+  /** These nodes take one Ready each, and their disks answer for it. */
+  store(...ids: readonly ReplicaId[]): void {
+    for (const id of ids) {
+      this.take(id);
+      this.sync(id);
+    }
   }
 
   /** Everything but time: Readys, disks, machines and messages, until nothing is left to do. */
@@ -336,8 +337,7 @@ export class Cluster {
   /** Makes a node leader by letting its timer run out first. */
   elect(id: ReplicaId): void {
     for (let tries = 0; tries < 100 && this.status(id).role !== "leader"; tries += 1) {
-      this.nowMs += 2 * ELECTION_MS;
-      this.step(id, { kind: "tick" });
+      this.tickAfter(2 * ELECTION_MS, id);
       this.settle();
     }
     assert(this.status(id).role === "leader", `node ${id} becomes leader`);
@@ -351,14 +351,9 @@ export class Cluster {
   }
 
   propose(id: ReplicaId, text: string): number {
-    this.requests += 1;
-    this.step(id, {
-      kind: "propose",
-      requestId: this.requests,
-      data: utf8(text),
-      timeMs: 1_000 + this.nowMs,
-    });
-    return this.requests;
+    const requestId = ++this.requests;
+    this.step(id, { kind: "propose", requestId, data: utf8(text), timeMs: 1_000 + this.nowMs });
+    return requestId;
   }
 
   read(id: ReplicaId): number {

@@ -8,32 +8,16 @@ import { EntryKind, type Message } from "../../../lib/consensus/raft/types.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { membershipOf } from "./disks.ts";
 import { throwsWith } from "../../refusals.ts";
+import { appended, ask, granted } from "./requests.ts";
 
 const envelope = { from: "a", to: "b", term: 7 };
-const entry = (index: number, kind: EntryKind, data: Uint8Array) => ({
-  index,
-  term: 6,
-  kind,
-  timeMs: 1_700_000_000_000,
-  data,
-});
+function entry(index: number, kind: EntryKind, data: Uint8Array) {
+  return { index, term: 6, kind, timeMs: 1_700_000_000_000, data };
+}
 
 const MESSAGES: readonly Message[] = [
-  {
-    kind: "vote_request",
-    ...envelope,
-    preVote: true,
-    last: { index: 3, term: 2 },
-    transfer: false,
-  },
-  {
-    kind: "vote_response",
-    ...envelope,
-    preVote: false,
-    requestTerm: 6,
-    granted: true,
-    remainingLeaseMs: 9,
-  },
+  ask("a", "b", { term: 7, preVote: true, last: { index: 3, term: 2 } }),
+  { ...granted("a", "b", { term: 7, preVote: false, requestTerm: 6 }), remainingLeaseMs: 9 },
   {
     kind: "append_request",
     ...envelope,
@@ -47,16 +31,9 @@ const MESSAGES: readonly Message[] = [
     round: 8,
     leaseMs: 50,
   },
-  { kind: "append_response", ...envelope, round: 1, prevIndex: 3, match: 5, hint: null },
-  {
-    kind: "append_response",
-    ...envelope,
-    round: 1,
-    prevIndex: 3,
-    match: null,
-    hint: { index: 2, term: 1 },
-  },
-  { kind: "append_response", ...envelope, round: 1, prevIndex: 3, match: null, hint: null },
+  appended("a", "b", { term: 7, prevIndex: 3, match: 5 }),
+  appended("a", "b", { term: 7, prevIndex: 3, match: null, hint: { index: 2, term: 1 } }),
+  appended("a", "b", { term: 7, prevIndex: 3, match: null }),
   { kind: "heartbeat_request", ...envelope, commit: 4, round: 9, leaseMs: 0, synced: 5 },
   { kind: "heartbeat_response", ...envelope, round: 9, lastSynced: 4 },
   { kind: "removal_notice", ...envelope, membership: { index: 4, term: 2 } },

@@ -30,7 +30,6 @@ Deno.test("nothing is answered before term and vote are durable", () => {
   cluster.receive(ask("2", "1", { term: 5 }));
   cluster.take("1");
   assertEquals(sent(cluster, "vote_response", "1"), []);
-  cluster.crash("1");
   cluster.restart("1");
   assertEquals([cluster.status("1").term, cluster.status("1").vote], [0, null]);
   cluster.receive(ask("3", "1", { term: 5 }));
@@ -93,15 +92,12 @@ Deno.test("a pre-vote is no vote: it is not stored, binds no voter and elects no
   // Pre-votes that arrive at a candidate do not make it leader.
   cluster.nowMs = 1;
   cluster.drop();
-  cluster.step("2", { kind: "tick" });
-  cluster.nowMs = 2 * ELECTION_MS + 1;
-  cluster.step("2", { kind: "tick" });
+  timeOut(cluster, "2");
   cluster.take("2");
   cluster.deliverAll((message) => message.to === "1");
   speak(cluster, "1");
   cluster.deliverAll((message) => message.from === "1" && message.to === "2");
-  cluster.take("2");
-  cluster.sync("2");
+  cluster.store("2");
   assertEquals(cluster.status("2").role, "candidate");
   const vote = granted("3", "2", { term: 1, preVote: false, requestTerm: 1 });
   cluster.receive({ ...vote, preVote: true });
@@ -139,14 +135,13 @@ Deno.test("a vote that arrives twice counts once, and one of an older campaign n
 Deno.test("a candidate that nobody refuses asks again in its term, so that late votes count", () => {
   const cluster = new Cluster();
   timeOut(cluster, "1");
-  const answer = { kind: "vote_response", from: "2", to: "1", term: 0, granted: true } as const;
-  cluster.receive({ ...answer, preVote: true, requestTerm: 1, remainingLeaseMs: 0 });
+  cluster.receive(granted("2", "1", { term: 0, preVote: true, requestTerm: 1 }));
   speak(cluster, "1");
   cluster.tickAfter(2 * ELECTION_MS, "1");
   speak(cluster, "1");
   const asked = sent(cluster, "vote_request", "1").filter(({ preVote }) => !preVote);
   assertEquals(asked.map(({ to, term }) => [to, term]), [["2", 1], ["3", 1], ["2", 1], ["3", 1]]);
-  cluster.receive({ ...answer, preVote: false, requestTerm: 1, remainingLeaseMs: 0 });
+  cluster.receive(granted("2", "1", { term: 0, preVote: false, requestTerm: 1 }));
   assertEquals([cluster.status("1").role, cluster.status("1").term], ["leader", 1]);
 });
 
@@ -186,16 +181,8 @@ Deno.test("a follower commits up to the last matched entry, not up to the leader
   const cluster = new Cluster({ disks: { "2": diskOf([1, 1, 1], { term: 1 }) } });
   cluster.receive(append("1", "2", { term: 2, prev: { index: 1, term: 1 }, commit: 3 }));
   assertEquals(cluster.status("2").commit, 1);
-  cluster.receive({
-    kind: "heartbeat_request",
-    from: "1",
-    to: "2",
-    term: 2,
-    commit: 99,
-    round: 2,
-    leaseMs: 0,
-    synced: 3,
-  });
+  const beat = { from: "1", to: "2", term: 2, round: 2, leaseMs: 0, synced: 3 };
+  cluster.receive({ kind: "heartbeat_request", ...beat, commit: 99 });
   assertEquals(cluster.status("2").commit, 3, "never beyond the own last entry");
 });
 
@@ -203,15 +190,13 @@ Deno.test("a late answer of another term moves no progress", () => {
   const cluster = Cluster.ledBy("1");
   const { term, last } = cluster.status("1");
   cluster.propose("1", "a");
-  cluster.take("1");
-  cluster.sync("1");
-  const answer = { kind: "append_response" as const, from: "2", to: "1", round: 1, prevIndex: 0 };
-  cluster.receive({ ...answer, term: term - 1, match: last.index + 1, hint: null });
+  cluster.store("1");
+  cluster.receive(appended("2", "1", { term: term - 1, match: last.index + 1 }));
   assertEquals(cluster.status("1").commit, last.index);
   const before = cluster.status("1").progress;
-  cluster.receive({ ...answer, term: term - 1, match: null, hint: { index: 0, term: 0 } });
+  cluster.receive(appended("2", "1", { term: term - 1, match: null, hint: { index: 0, term: 0 } }));
   assertEquals(cluster.status("1").progress, before);
-  cluster.receive({ ...answer, term, match: last.index + 1, hint: null });
+  cluster.receive(appended("2", "1", { term, match: last.index + 1 }));
   assertEquals(cluster.status("1").commit, last.index + 1);
 });
 

@@ -4,19 +4,13 @@ import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { EntryKind, type ReplicaId } from "../../../lib/consensus/raft/types.ts";
 import { commandAt, diskOf, ELECTION_MS, HEARTBEAT_MS } from "./disks.ts";
 import { Cluster } from "./harness.ts";
-import { answers, askEmpty, heartbeatAnswer, votes } from "./requests.ts";
+import { answers, append, askEmpty, heartbeatAnswer, votes } from "./requests.ts";
 
-const appendOf = (to: ReplicaId, index: number, term: number, entryTerms: readonly number[]) => ({
-  kind: "append_request" as const,
-  from: "1",
-  to,
-  term: 9,
-  prev: { index, term },
-  entries: entryTerms.map((entryTerm, at) => commandAt(index + 1 + at, entryTerm)),
-  commit: 0,
-  round: 1,
-  leaseMs: 0,
-});
+/** From 1 in term 9: entries of these terms behind the entry `index` of `term`. */
+function appendOf(to: ReplicaId, index: number, term: number, entryTerms: readonly number[]) {
+  const entries = entryTerms.map((entryTerm, at) => commandAt(index + 1 + at, entryTerm));
+  return append("1", to, { term: 9, prev: { index, term }, entries });
+}
 
 Deno.test("figure 2, RequestVote 1: reply false if term < currentTerm", () => {
   const cluster = new Cluster({ disks: { "2": diskOf([], { term: 10 }) } });
@@ -123,8 +117,7 @@ Deno.test("5.2: servers start up as followers, and stay so while they hear from 
 Deno.test("5.2: a follower that hears nothing until its timer runs out becomes a candidate", () => {
   const cluster = new Cluster();
   cluster.step("1", { kind: "tick" });
-  cluster.nowMs = ELECTION_MS - 1;
-  cluster.step("1", { kind: "tick" });
+  cluster.tickAfter(ELECTION_MS - 1, "1");
   assertEquals(cluster.status("1").role, "follower");
   cluster.nowMs = 2 * ELECTION_MS;
   cluster.step("1", { kind: "tick" });
@@ -197,14 +190,9 @@ for (
   ] as const
 ) {
   Deno.test(`5.3, figure 7 (${name}): the follower's log is made equal to the leader's`, () => {
-    const leading = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
-    const cluster = new Cluster({
-      disks: {
-        "1": diskOf(leading, { term: 7 }),
-        "2": diskOf(terms, { term: 7 }),
-        "3": diskOf(leading, { term: 7 }),
-      },
-    });
+    const leading = () => diskOf([1, 1, 1, 4, 4, 5, 5, 6, 6, 6], { term: 7 });
+    const disks = { "1": leading(), "2": diskOf(terms, { term: 7 }), "3": leading() };
+    const cluster = new Cluster({ disks });
     cluster.isolate("2");
     cluster.elect("1");
     cluster.heal();
@@ -225,11 +213,8 @@ Deno.test("5.3: with the hint of the conflicting term, one rejected AppendEntrie
     },
   });
   let rejected = 0;
-  cluster.onReady = (_node, ready) => {
-    rejected +=
-      ready.messages.filter((message) =>
-        message.kind === "append_response" && message.match === null
-      ).length;
+  cluster.onDeliver = (message) => {
+    if (message.kind === "append_response" && message.match === null) rejected += 1;
   };
   cluster.elect("1");
   cluster.advance(100);
@@ -250,10 +235,8 @@ Deno.test("5.4.1: if the logs end with the same term, the longer log is more up-
 });
 
 Deno.test("5.4.2: a leader commits entries of older terms with one of its own", () => {
-  const cluster = new Cluster({
-    disks: { "1": diskOf([1, 2, 2]), "2": diskOf([1, 2, 2]), "3": diskOf([1]) },
-  });
-  cluster.elect("1");
+  const disks = { "1": diskOf([1, 2, 2]), "2": diskOf([1, 2, 2]), "3": diskOf([1]) };
+  const cluster = Cluster.ledBy("1", { disks });
   assertEquals(cluster.terms("1"), [1, 2, 2, cluster.status("1").term]);
   assertEquals(cluster.status("1").commit, 4);
 });

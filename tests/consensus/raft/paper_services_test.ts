@@ -65,15 +65,9 @@ Deno.test("6: a change is carried on by the next leader, which leaves the joint 
   const cluster = Cluster.ledBy("1", { blanks: ["4"] });
   cluster.advance(40);
   cluster.change("1", targetOf(["1", "2", "4"]));
-  for (const id of ["1", "2", "3"]) {
-    cluster.take(id);
-    cluster.sync(id);
-  }
+  cluster.store("1", "2", "3");
   cluster.deliverAll();
-  for (const id of ["2", "3", "4"]) {
-    cluster.take(id);
-    cluster.sync(id);
-  }
+  cluster.store("2", "3", "4");
   cluster.crash("1");
   cluster.drop();
   cluster.advance(20 * ELECTION_MS);
@@ -93,10 +87,7 @@ Deno.test("6: a leader outside of an uncommitted configuration leads until that 
     }
   };
   while (!cluster.cut.has("1>2")) {
-    for (const id of ["1", "2"]) {
-      cluster.take(id);
-      cluster.sync(id);
-    }
+    cluster.store("1", "2");
     cluster.deliverAll();
   }
   cluster.onReady = () => {};
@@ -149,11 +140,8 @@ Deno.test("7: a snapshot carries the latest configuration at its last included i
 Deno.test("8: a leader commits a blank no-op at the start of its term", () => {
   const cluster = Cluster.ledBy("1");
   const [entry] = cluster.node("1").disk.entries;
-  assertEquals([entry.kind, entry.data.length, entry.term], [
-    EntryKind.noop,
-    0,
-    cluster.status("1").term,
-  ]);
+  const { term } = cluster.status("1");
+  assertEquals([entry.kind, entry.data.length, entry.term], [EntryKind.noop, 0, term]);
 });
 
 Deno.test("8: before a read-only request a leader checks that it was not deposed", () => {

@@ -11,38 +11,22 @@ import type {
 import type { Cluster } from "./harness.ts";
 import { ELECTION_MS } from "./disks.ts";
 
+const NO_ENTRY = { index: 0, term: 0 };
+
 /** AppendEntries of term 1, empty by default. */
 export function append(
   from: ReplicaId,
   to: ReplicaId,
   changes: Partial<AppendRequest>,
 ): AppendRequest {
-  return {
-    kind: "append_request",
-    from,
-    to,
-    term: 1,
-    prev: { index: 0, term: 0 },
-    entries: [],
-    commit: 0,
-    round: 1,
-    leaseMs: 0,
-    ...changes,
-  };
+  const usual = { term: 1, prev: NO_ENTRY, entries: [], commit: 0, round: 1, leaseMs: 0 };
+  return { kind: "append_request", from, to, ...usual, ...changes };
 }
 
 /** RequestVote of term 1 with a log as good as any. */
 export function ask(from: ReplicaId, to: ReplicaId, changes: Partial<VoteRequest>): VoteRequest {
-  return {
-    kind: "vote_request",
-    from,
-    to,
-    term: 1,
-    preVote: false,
-    last: { index: 9, term: 9 },
-    transfer: false,
-    ...changes,
-  };
+  const usual = { term: 1, preVote: false, last: { index: 9, term: 9 }, transfer: false };
+  return { kind: "vote_request", from, to, ...usual, ...changes };
 }
 
 /** An answer to AppendEntries, without a hint by default. */
@@ -90,7 +74,7 @@ export function askEmpty(
   to: ReplicaId,
   changes: Partial<VoteRequest> = {},
 ): VoteRequest {
-  return ask(from, to, { term: 9, last: { index: 0, term: 0 }, ...changes });
+  return ask(from, to, { term: 9, last: NO_ENTRY, ...changes });
 }
 
 /** What a node answers, durable at once; its messages do not stay in the network. */
@@ -110,6 +94,5 @@ export function votes(cluster: Cluster, request: VoteRequest): boolean {
 /** A node that has just started hears nothing until its timer runs out. */
 export function timeOut(cluster: Cluster, id: ReplicaId): void {
   cluster.step(id, { kind: "tick" });
-  cluster.nowMs += 2 * ELECTION_MS;
-  cluster.step(id, { kind: "tick" });
+  cluster.tickAfter(2 * ELECTION_MS, id);
 }
