@@ -31,28 +31,24 @@ export type GroupGeneration = t.Decoded<typeof groupGeneration>;
  * Joins, or subscribes to other topics. The member's name is its own choice at random and never
  * used again after it left or was expelled; so this may be repeated without harm.
  */
-export const joinGroupMethod = method(
-  "manager.join_group",
-  t.record({
-    ...memberFields,
-    /** For people: which program it is. */
-    client: t.label,
-    /** Up to `limits.homeTopics`; all must exist, unless it is `returning`. */
-    topics: t.list(t.name),
-    /** It was a member before, under another name: topics may have been deleted meanwhile. */
-    returning: t.flag,
-    /** Must be that of the other members. */
-    strategy,
-    /** A member not heard for this long is expelled; `limits.shortestSessionMs` and longer. */
-    sessionTimeoutMs: t.whole,
-    /**
-     * Name of a place in the group: the member takes over what the last member of that name has,
-     * and fences it. Null for none.
-     */
-    instance: t.nullable(t.name),
-  }),
-  groupGeneration,
-);
+export const joinGroupMethod = method("manager.join_group", {
+  ...memberFields,
+  /** For people: which program it is. */
+  client: t.label,
+  /** Up to `limits.homeTopics`; all must exist, unless it is `returning`. */
+  topics: t.list(t.name),
+  /** It was a member before, under another name: topics may have been deleted meanwhile. */
+  returning: t.flag,
+  /** Must be that of the other members. */
+  strategy,
+  /** A member not heard for this long is expelled; `limits.shortestSessionMs` and longer. */
+  sessionTimeoutMs: t.whole,
+  /**
+   * Name of a place in the group: the member takes over what the last member of that name has,
+   * and fences it. Null for none.
+   */
+  instance: t.nullable(t.name),
+}, groupGeneration);
 export type JoinGroupRequest = RequestOf<typeof joinGroupMethod>;
 
 export const grantedPartition = t.record({ groupId: t.token, generation: t.whole });
@@ -63,46 +59,38 @@ export type GrantedPartition = t.Decoded<typeof grantedPartition>;
  * Refused with `no_such_member` where the member was expelled, and with `fenced` where another one
  * took its instance over: it has nothing any more.
  */
-export const groupHeartbeatMethod = method(
-  "manager.group_heartbeat",
-  t.record({
-    ...memberFields,
-    /** Generation of the newest assignment that the member has; 0 for none. */
+export const groupHeartbeatMethod = method("manager.group_heartbeat", {
+  ...memberFields,
+  /** Generation of the newest assignment that the member has; 0 for none. */
+  generation: t.whole,
+  /** Partitions that it will not consume again under these generations. */
+  released: t.list(grantedPartition),
+  /** The answer may be held back this long while there is no newer assignment. */
+  maxWaitMs: t.whole,
+  /** What it joined under. */
+  instance: t.nullable(t.name),
+}, {
+  /** A member never replaces an assignment by an older one. */
+  generation: t.whole,
+  partitions: t.list(t.record({
+    groupId: t.token,
     generation: t.whole,
-    /** Partitions that it will not consume again under these generations. */
-    released: t.list(grantedPartition),
-    /** The answer may be held back this long while there is no newer assignment. */
-    maxWaitMs: t.whole,
-    /** What it joined under. */
-    instance: t.nullable(t.name),
-  }),
-  t.record({
-    /** A member never replaces an assignment by an older one. */
-    generation: t.whole,
-    partitions: t.list(t.record({
-      groupId: t.token,
-      generation: t.whole,
-      /** Generation in which the group was made. */
-      born: t.whole,
-      topic: t.name,
-      partition: t.whole,
-      /** It goes to another member, once this one has released it. */
-      revoked: t.flag,
-    })),
-    /** Partitions that will be its own when their present owners have released them. */
-    pending: t.whole,
-  }),
-);
+    /** Generation in which the group was made. */
+    born: t.whole,
+    topic: t.name,
+    partition: t.whole,
+    /** It goes to another member, once this one has released it. */
+    revoked: t.flag,
+  })),
+  /** Partitions that will be its own when their present owners have released them. */
+  pending: t.whole,
+});
 export type GroupHeartbeatRequest = RequestOf<typeof groupHeartbeatMethod>;
 /** What a member may consume. */
 export type GroupAssignment = AnswerOf<typeof groupHeartbeatMethod>;
 export type AssignedPartition = GroupAssignment["partitions"][number];
 
-export const leaveGroupMethod = method(
-  "manager.leave_group",
-  t.record(memberFields),
-  groupGeneration,
-);
+export const leaveGroupMethod = method("manager.leave_group", memberFields, groupGeneration);
 export type LeaveGroupRequest = RequestOf<typeof leaveGroupMethod>;
 
 const groupSummary = t.record({
@@ -150,66 +138,54 @@ const ownedDescription = t.record({
 export type OwnedDescription = t.Decoded<typeof ownedDescription>;
 
 /** Answered by the leading manager. */
-export const describeGroupMethod = readMethod(
-  "manager.describe_group",
-  t.record({ group: t.name }),
-  t.record({
-    group: groupSummary,
-    /** Sorted by id. */
-    members: t.list(memberDescription),
-    /** Sorted by topic and number. */
-    partitions: t.list(ownedDescription),
-  }),
-);
+export const describeGroupMethod = readMethod("manager.describe_group", { group: t.name }, {
+  group: groupSummary,
+  /** Sorted by id. */
+  members: t.list(memberDescription),
+  /** Sorted by topic and number. */
+  partitions: t.list(ownedDescription),
+});
 export type GroupDescription = AnswerOf<typeof describeGroupMethod>;
 
 /** A generation to reset a group's offsets in a topic with; `group_not_empty` with members. */
 export const reserveGenerationMethod = commandMethod(
   "manager.reserve_generation",
-  t.record({ group: t.name, topic: t.name }),
-  t.record({
+  { group: t.name, topic: t.name },
+  {
     generation: t.whole,
     /** Generation in which the group was made. */
     born: t.whole,
-  }),
+  },
 );
 
 /** Deletes a group with all its offsets; refused with `group_not_empty` while it has members. */
 export const deleteGroupMethod = commandMethod(
   "manager.delete_group",
-  t.record({ group: t.name }),
+  { group: t.name },
   groupGeneration,
 );
 
 const claim = t.record({ group: t.name, generation: t.whole });
 
 /** Asks which of a broker's stored offsets are those of groups that do not exist any more. */
-export const deletedGroupsMethod = readMethod(
-  "manager.deleted_groups",
-  t.record({ groups: t.list(claim) }),
-  t.record({
-    /** Claims that no member can have made: their generations were never given out. */
-    invented: t.list(claim),
-    /** Groups whose offsets of generations lower than `below` are to be deleted. */
-    groups: t.list(t.record({ group: t.name, below: t.whole })),
-  }),
-);
+export const deletedGroupsMethod = readMethod("manager.deleted_groups", { groups: t.list(claim) }, {
+  /** Claims that no member can have made: their generations were never given out. */
+  invented: t.list(claim),
+  /** Groups whose offsets of generations lower than `below` are to be deleted. */
+  groups: t.list(t.record({ group: t.name, below: t.whole })),
+});
 
 /** Position of a group in one partition; linearizable. */
-export const committedOffsetMethod = readMethod(
-  "broker.committed_offset",
-  t.record({
-    ...partitionFields,
-    group: t.name,
-    /** Generation in which the group was made. */
-    born: t.whole,
-  }),
-  t.record({
-    /** Offset of the next message to consume; null where the group never committed here. */
-    offset: t.nullable(t.whole),
-    startOffset: t.whole,
-    endOffset: t.whole,
-    /** Messages from the committed offset to the end; all there are where nothing is committed. */
-    lag: t.whole,
-  }),
-);
+export const committedOffsetMethod = readMethod("broker.committed_offset", {
+  ...partitionFields,
+  group: t.name,
+  /** Generation in which the group was made. */
+  born: t.whole,
+}, {
+  /** Offset of the next message to consume; null where the group never committed here. */
+  offset: t.nullable(t.whole),
+  startOffset: t.whole,
+  endOffset: t.whole,
+  /** Messages from the committed offset to the end; all there are where nothing is committed. */
+  lag: t.whole,
+});

@@ -11,13 +11,10 @@ export const keptMoment = t.record({
 });
 export type KeptMoment = t.Decoded<typeof keptMoment>;
 
-export const historyMethod = readMethod(
-  "manager.history",
-  t.record({
-    /** Only what came after this stamp; 0: all that is kept. */
-    afterMs: t.whole,
-  }),
+export const historyMethod = readMethod("manager.history", {
+  /** Only what came after this stamp; 0: all that is kept. */
+  afterMs: t.whole,
+}, {
   /** Oldest first, as far as the manager that is asked has heard. */
-  t.record({ moments: t.list(keptMoment) }),
-  { since: 2, act: "read the history of the cluster" },
-);
+  moments: t.list(keptMoment),
+}, { since: 2, act: "read the history of the cluster" });

@@ -32,11 +32,11 @@ export type PositionChange = t.Decoded<typeof positionChange>;
 
 export const changePositionsMethod = method(
   "groups.change_positions",
-  t.record({ ...partitionFields, changes: t.list(positionChange) }),
-  t.record({
+  { ...partitionFields, changes: t.list(positionChange) },
+  {
     /** One for each change, in the form that the partition gave them. */
     answers: t.list(t.packed),
-  }),
+  },
   POSITIONS,
 );
 
@@ -44,71 +44,56 @@ export const changePositionsMethod = method(
  * What clients ask about the offsets of their groups in many partitions at once. A home answers as the
  * partitions would.
  */
-export const groupOffsetsMethod = method(
-  "groups.offsets",
-  t.record({
-    ...partitionFields,
-    asks: t.list(t.record({
-      place,
-      /** Name of a method of partitions, with a request of that. */
-      method: t.text,
-      request: t.packed,
-    })),
-  }),
-  t.record({
-    answers: t.list(t.record({
-      answer: t.packed,
-      /** In the form of `errorToWire`; null where there is an answer. */
-      error: t.packed,
-    })),
-  }),
-  POSITIONS,
-);
+export const groupOffsetsMethod = method("groups.offsets", {
+  ...partitionFields,
+  asks: t.list(t.record({
+    place,
+    /** Name of a method of partitions, with a request of that. */
+    method: t.text,
+    request: t.packed,
+  })),
+}, {
+  answers: t.list(t.record({
+    answer: t.packed,
+    /** In the form of `errorToWire`; null where there is an answer. */
+    error: t.packed,
+  })),
+}, POSITIONS);
 
 /** Positions in one partition; linearizable. */
-export const positionMethod = readMethod(
-  "groups.position",
-  t.record({
-    ...partitionFields,
-    place,
-    group: t.nullable(t.name),
-    consumer: t.nullable(t.whole),
-  }),
-  t.record({
-    /** Of the group, with the claim that it is behind; null: there is none. */
-    kept: t.nullable(t.record({
-      generation: t.whole,
-      member: t.text,
-      offset: t.nullable(t.whole),
-      metadata: t.nullable(t.text),
-      leaderEpoch: t.nullable(t.whole),
-      /** An open transaction may have moved it on. */
-      undecided: t.flag,
-    })),
-    /** From where the consumer goes on; null: it never came here. */
-    next: t.nullable(t.whole),
-    /** How many of its requests were answered. */
-    turn: t.whole,
-  }),
-  POSITIONS,
-);
+export const positionMethod = readMethod("groups.position", {
+  ...partitionFields,
+  place,
+  group: t.nullable(t.name),
+  consumer: t.nullable(t.whole),
+}, {
+  /** Of the group, with the claim that it is behind; null: there is none. */
+  kept: t.nullable(t.record({
+    generation: t.whole,
+    member: t.text,
+    offset: t.nullable(t.whole),
+    metadata: t.nullable(t.text),
+    leaderEpoch: t.nullable(t.whole),
+    /** An open transaction may have moved it on. */
+    undecided: t.flag,
+  })),
+  /** From where the consumer goes on; null: it never came here. */
+  next: t.nullable(t.whole),
+  /** How many of its requests were answered. */
+  turn: t.whole,
+}, POSITIONS);
 
 /** How far the home's groups are through with a partition; linearizable. */
-export const finishedMethod = readMethod(
-  "groups.finished",
-  t.record({ ...partitionFields, place }),
-  t.record({
-    /** All have finished what is before it; null: the home has no group of the topic. */
-    offset: t.nullable(t.whole),
-  }),
-  POSITIONS,
-);
+export const finishedMethod = readMethod("groups.finished", { ...partitionFields, place }, {
+  /** All have finished what is before it; null: the home has no group of the topic. */
+  offset: t.nullable(t.whole),
+}, POSITIONS);
 
 /** All positions in these partitions, for metrics: as far as the home has them at the moment. */
 export const positionsMethod = readMethod(
   "groups.positions",
-  t.record({ ...partitionFields, groupIds: t.list(t.token) }),
-  t.record({
+  { ...partitionFields, groupIds: t.list(t.token) },
+  {
     partitions: t.list(t.record({
       groupId: t.token,
       groups: t.list(t.record({ group: t.text, offset: t.nullable(t.whole) })),
@@ -117,7 +102,7 @@ export const positionsMethod = readMethod(
       /** `open`: jobs before `next` that are neither finished nor dead. */
       work: t.list(t.record({ group: t.name, next: t.whole, oldestOpen: t.whole, open: t.whole })),
     })),
-  }),
+  },
   POSITIONS,
 );
 export type PartitionPositions = AnswerOf<typeof positionsMethod>["partitions"][number];
@@ -128,8 +113,8 @@ export type PartitionPositions = AnswerOf<typeof positionsMethod>["partitions"][
  */
 export const keptPositionsMethod = readMethod(
   "broker.kept_positions",
-  t.record({ ...partitionFields, home: t.whole }),
-  t.record({ groups: t.list(t.packed), consumers: t.list(t.packed) }),
+  { ...partitionFields, home: t.whole },
+  { groups: t.list(t.packed), consumers: t.list(t.packed) },
   POSITIONS,
 );
 
@@ -155,7 +140,7 @@ export const asker = t.record(askerFields);
  */
 export const groupRequestMethod = method(
   "groups.request",
-  t.record({
+  {
     ...partitionFields,
     /** Name of the managers' method, with a request of that. */
     method: t.text,
@@ -164,7 +149,7 @@ export const groupRequestMethod = method(
     asker: t.nullable(asker),
     /** The answer may be held back this long. */
     maxWaitMs: t.whole,
-  }),
+  },
   t.packed,
   { since: HOMES_SINCE, act: "ask the homes of groups" },
 );
@@ -175,26 +160,21 @@ export const groupRequestMethod = method(
  */
 export const keptGroupsMethod = readMethod(
   "manager.kept_groups",
-  t.record({ home: t.whole, after: t.label }),
-  t.record({
+  { home: t.whole, after: t.label },
+  {
     /** The next that a group gets. */
     generation: t.whole,
     /** See `metadata/moved_groups.ts`. */
     groups: t.list(t.binary),
     /** The last of them where there are more; else null. */
     last: t.nullable(t.name),
-  }),
+  },
   POSITIONS,
 );
 export type KeptGroups = AnswerOf<typeof keptGroupsMethod>;
 
 /** A home has all groups that the managers had for it: they forget these. */
-export const takenGroupsMethod = method(
-  "manager.taken_groups",
-  t.record({ home: t.whole }),
-  t.record({
-    /** Time after a group's last member left when the group is deleted; 0: never. */
-    retentionMs: t.whole,
-  }),
-  POSITIONS,
-);
+export const takenGroupsMethod = method("manager.taken_groups", { home: t.whole }, {
+  /** Time after a group's last member left when the group is deleted; 0: never. */
+  retentionMs: t.whole,
+}, POSITIONS);

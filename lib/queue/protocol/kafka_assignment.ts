@@ -24,10 +24,7 @@ export function assignedPartitions(
 }
 
 /** Topics that a member subscribes to; empty where that cannot be read. */
-export function subscribedTopics(
-  protocolType: string,
-  metadata: Uint8Array,
-): string[] {
+export function subscribedTopics(protocolType: string, metadata: Uint8Array): string[] {
   return readTopics(protocolType, metadata, (topic) => [topic]);
 }
 

@@ -6,18 +6,14 @@ import { type AnswerOf, method, partitionFields, type RequestOf, serverFields } 
 import { compactionSettings } from "./compaction.ts";
 import { topicSettings } from "./metadata.ts";
 
-export const registerBrokerMethod = method(
-  "manager.register_broker",
-  t.record({
-    ...serverFields,
-    rack: t.label,
-    /** Cluster that the broker's data directory belongs to; null while it is blank. */
-    clusterId: t.nullable(t.token),
-    /** Name of the server that it is a part of; empty where it is one by itself. */
-    server: t.since(2, t.label, ""),
-  }),
-  t.record({ clusterId: t.token, heartbeatIntervalMs: t.whole }),
-);
+export const registerBrokerMethod = method("manager.register_broker", {
+  ...serverFields,
+  rack: t.label,
+  /** Cluster that the broker's data directory belongs to; null while it is blank. */
+  clusterId: t.nullable(t.token),
+  /** Name of the server that it is a part of; empty where it is one by itself. */
+  server: t.since(2, t.label, ""),
+}, { clusterId: t.token, heartbeatIntervalMs: t.whole });
 export type RegisterBrokerRequest = RequestOf<typeof registerBrokerMethod>;
 export type RegisterBrokerAnswer = AnswerOf<typeof registerBrokerMethod>;
 
@@ -51,9 +47,6 @@ const hostedReplica = t.record({
   /** Entries of its log have rotted and are being repaired from other replicas; it takes part. */
   repairing: t.flag,
 });
-
-/** A replica that a broker may delete. */
-const buriedReplica = t.record(partitionFields);
 
 const assignedReplica = t.record({
   ...partitionFields,
@@ -106,7 +99,7 @@ const assignments = t.record({
   /** Sorted by group id. */
   replicas: t.list(assignedReplica),
   /** The only replicas that this broker may delete. Absence from `replicas` never allows it. */
-  tombstones: t.list(buriedReplica),
+  tombstones: t.list(t.record(partitionFields)),
   /** All brokers, and superseded identities that memberships may still name. */
   peers: t.list(peer),
   /** Identities that lost their disk: they take no part in Raft any more. */
@@ -126,41 +119,37 @@ const heartbeatNews = t.record({
   ledNoMore: t.list(t.token),
 });
 
-export const heartbeatBrokerMethod = method(
-  "manager.heartbeat_broker",
-  t.record({
-    replicaId: t.token,
-    /**
-     * Version of the newest assignments that this broker has, once all work for older ones has ended;
-     * 0 for none yet.
-     */
-    assignmentVersion: t.whole,
-    led: t.list(ledPartition),
-    /** Everything on its disk at a moment when `assignmentVersion` was already known to it. */
-    hosted: t.list(hostedReplica),
-    /**
-     * The answer may be held back this long while there are no newer assignments, so that these
-     * arrive at once; 0 for an answer without delay.
-     */
-    maxWaitMs: t.whole,
-    /**
-     * How long commits of batches take here, in milliseconds: the slowest that ended since the last
-     * heartbeat, or the age of the oldest that has not ended; null where there was none.
-     */
-    commitMs: t.nullable(t.whole),
-    /** Null: the lists are whole. */
-    news: t.since(2, t.nullable(heartbeatNews), null),
-  }),
-  t.record({
-    intervalMs: t.whole,
-    /** Null where the broker has the newest. */
-    assignments: t.nullable(assignments),
-    /** The cluster's level: partitions get it when they are next written to. */
-    level: t.since(2, t.whole, FIRST_LEVEL),
-    /** The manager lacks the heartbeat that `news` goes on from: whole lists are wanted. */
-    resend: t.since(2, t.flag, false),
-  }),
-);
+export const heartbeatBrokerMethod = method("manager.heartbeat_broker", {
+  replicaId: t.token,
+  /**
+   * Version of the newest assignments that this broker has, once all work for older ones has ended;
+   * 0 for none yet.
+   */
+  assignmentVersion: t.whole,
+  led: t.list(ledPartition),
+  /** Everything on its disk at a moment when `assignmentVersion` was already known to it. */
+  hosted: t.list(hostedReplica),
+  /**
+   * The answer may be held back this long while there are no newer assignments, so that these
+   * arrive at once; 0 for an answer without delay.
+   */
+  maxWaitMs: t.whole,
+  /**
+   * How long commits of batches take here, in milliseconds: the slowest that ended since the last
+   * heartbeat, or the age of the oldest that has not ended; null where there was none.
+   */
+  commitMs: t.nullable(t.whole),
+  /** Null: the lists are whole. */
+  news: t.since(2, t.nullable(heartbeatNews), null),
+}, {
+  intervalMs: t.whole,
+  /** Null where the broker has the newest. */
+  assignments: t.nullable(assignments),
+  /** The cluster's level: partitions get it when they are next written to. */
+  level: t.since(2, t.whole, FIRST_LEVEL),
+  /** The manager lacks the heartbeat that `news` goes on from: whole lists are wanted. */
+  resend: t.since(2, t.flag, false),
+});
 export type HeartbeatBrokerRequest = RequestOf<typeof heartbeatBrokerMethod>;
 export type HeartbeatBrokerAnswer = AnswerOf<typeof heartbeatBrokerMethod>;
 
@@ -176,4 +165,4 @@ export type NodeNumber = t.Decoded<typeof nodeNumber>;
 export const nodeNumbers = t.record({ nodes: t.list(nodeNumber) });
 
 /** For protocols that identify servers by a number. Brokers without one get one. */
-export const nodeNumbersMethod = method("manager.node_numbers", t.record({}), nodeNumbers);
+export const nodeNumbersMethod = method("manager.node_numbers", {}, nodeNumbers);

@@ -5,7 +5,7 @@ import {
   type AnswerOf,
   changed,
   commandMethod,
-  type Method,
+  type Form,
   partitionFields,
   readMethod,
   type RequestOf,
@@ -17,11 +17,8 @@ export type Consistency = "linearizable" | "stale";
 export const consistency: t.Codec<Consistency> = t.word("linearizable", "stale");
 
 /** A method that asks the managers for what they have; `answer`: the fields of the answer. */
-export function questionMethod<Answer extends object>(
-  methodName: string,
-  answer: t.Fields<Answer>,
-): Method<{ readonly consistency: Consistency }, Readonly<Answer>> {
-  return readMethod(methodName, t.record({ consistency }), t.record(answer));
+export function questionMethod<Answer extends Form>(methodName: string, answer: Answer) {
+  return readMethod(methodName, { consistency }, answer);
 }
 
 // The client library's declarations are made of these types, which therefore are written out; their
@@ -113,76 +110,52 @@ const clusterMetadata: t.Codec<ClusterMetadata> = t.record({
   managers: t.list(managerMetadata),
 });
 
-export const metadataMethod = readMethod(
-  "manager.metadata",
-  t.record({
-    /** Topics wanted; null for all. Those that do not exist are missing from the answer. */
-    topics: t.nullable(t.list(t.name)),
-    consistency,
-  }),
-  clusterMetadata,
-);
+export const metadataMethod = readMethod("manager.metadata", {
+  /** Topics wanted; null for all. Those that do not exist are missing from the answer. */
+  topics: t.nullable(t.list(t.name)),
+  consistency,
+}, clusterMetadata);
 export type MetadataRequest = RequestOf<typeof metadataMethod>;
 
 /** The same for clients that go on asking: what has not changed is not sent again. */
-export const metadataUpdateMethod = readMethod(
-  "manager.metadata_update",
-  t.record({
-    /** Topics wanted; those that do not exist are missing from the answer. */
-    topics: t.list(t.name),
-    consistency,
-    /** Version of what the client has of these topics; 0: it has nothing. */
-    knownVersion: t.whole,
-  }),
-  t.record({
-    /** Null where nothing is newer than the known version. */
-    metadata: t.nullable(clusterMetadata),
-  }),
-);
+export const metadataUpdateMethod = readMethod("manager.metadata_update", {
+  /** Topics wanted; those that do not exist are missing from the answer. */
+  topics: t.list(t.name),
+  consistency,
+  /** Version of what the client has of these topics; 0: it has nothing. */
+  knownVersion: t.whole,
+}, {
+  /** Null where nothing is newer than the known version. */
+  metadata: t.nullable(clusterMetadata),
+});
 export type MetadataUpdateRequest = RequestOf<typeof metadataUpdateMethod>;
 export type MetadataUpdate = AnswerOf<typeof metadataUpdateMethod>;
 
-export const createTopicMethod = commandMethod(
-  "manager.create_topic",
-  t.record({
-    name: t.text,
-    /** From 1 to `limits.topicPartitions`. */
-    partitions: t.whole,
-    settings: topicSettings,
-  }),
-  changed,
-);
+export const createTopicMethod = commandMethod("manager.create_topic", {
+  name: t.text,
+  /** From 1 to `limits.topicPartitions`. */
+  partitions: t.whole,
+  settings: topicSettings,
+}, changed);
 
-export const alterTopicMethod = commandMethod(
-  "manager.alter_topic",
-  t.record({
-    name: t.text,
-    /** New number of partitions, not below the present one; null leaves it. */
-    partitions: t.nullable(t.whole),
-    /** Null leaves the limit, 0 lifts it. */
-    retentionBytes: t.nullable(t.whole),
-    retentionMs: t.nullable(t.whole),
-  }),
-  changed,
-);
+export const alterTopicMethod = commandMethod("manager.alter_topic", {
+  name: t.text,
+  /** New number of partitions, not below the present one; null leaves it. */
+  partitions: t.nullable(t.whole),
+  /** Null leaves the limit, 0 lifts it. */
+  retentionBytes: t.nullable(t.whole),
+  retentionMs: t.nullable(t.whole),
+}, changed);
 
 /** Puts a partition's replicas elsewhere; what has to happen then goes on by itself. */
-export const movePartitionMethod = commandMethod(
-  "manager.move_partition",
-  t.record({
-    topic: t.text,
-    partition: t.whole,
-    /**
-     * Names of brokers, the preferred leader first: the identities that have these names when the
-     * command is applied.
-     */
-    brokers: t.list(t.text),
-  }),
-  changed,
-);
+export const movePartitionMethod = commandMethod("manager.move_partition", {
+  topic: t.text,
+  partition: t.whole,
+  /**
+   * Names of brokers, the preferred leader first: the identities that have these names when the
+   * command is applied.
+   */
+  brokers: t.list(t.text),
+}, changed);
 
-export const deleteTopicMethod = commandMethod(
-  "manager.delete_topic",
-  t.record({ name: t.text }),
-  changed,
-);
+export const deleteTopicMethod = commandMethod("manager.delete_topic", { name: t.text }, changed);

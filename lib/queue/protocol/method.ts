@@ -33,25 +33,27 @@ interface Later {
 export type RequestOf<M> = M extends Method<infer Request, infer _Answer> ? Request : never;
 export type AnswerOf<M> = M extends Method<infer _Request, infer Answer> ? Answer : never;
 
+/** The fields of a record, in the order in which they travel; or the codec of a value. */
+export type Form = Readonly<Record<string, Codec<unknown>>> | Codec<unknown>;
+type ValueOf<F extends Form> = F extends Codec<infer Value> ? Value
+  : { readonly [Field in keyof F]: Decoded<F[Field]> };
+
+function codecOf<F extends Form>(form: F): Codec<ValueOf<F>> {
+  return (typeof form.decode === "function" ? form : record(form)) as Codec<ValueOf<F>>;
+}
+
 /** Describes a method. */
-export function method<Request, Answer>(
+export function method<Request extends Form, Answer extends Form>(
   methodName: string,
-  request: Codec<Request>,
-  answer: Codec<Answer>,
+  request: Request,
+  answer: Answer,
   later?: Later,
-): Method<Request, Answer> {
-  return { name: methodName, request, answer, later };
+): Method<ValueOf<Request>, ValueOf<Answer>> {
+  return { name: methodName, request: codecOf(request), answer: codecOf(answer), later };
 }
 
 /** Describes a method that changes nothing. */
-export function readMethod<Request, Answer>(
-  methodName: string,
-  request: Codec<Request>,
-  answer: Codec<Answer>,
-  later?: Later,
-): Method<Request, Answer> {
-  return { name: methodName, request, answer, later, isRead: true };
-}
+export const readMethod: typeof method = (...form) => ({ ...method(...form), isRead: true });
 
 /** A request with an id of the client's own making: random, 1 to 249 characters. */
 export interface Identified {
@@ -67,14 +69,15 @@ export interface CommandMethod<Fields, Answer> extends Method<Fields & Identifie
   readonly fields: Codec<Fields>;
 }
 
-export function commandMethod<Fields extends object, Answer>(
+export function commandMethod<Fields extends Form, Answer extends Form>(
   methodName: string,
-  fields: Codec<Fields>,
-  answer: Codec<Answer>,
+  form: Fields,
+  answer: Answer,
   later?: Later,
-): CommandMethod<Fields, Answer> {
-  const request = preceded({ requestId: token }, fields);
-  return { name: methodName, request, answer, later, fields };
+): CommandMethod<ValueOf<Fields>, ValueOf<Answer>> {
+  const fields = codecOf(form);
+  const request = preceded({ requestId: token }, fields as Codec<ValueOf<Fields> & object>);
+  return { name: methodName, request, answer: codecOf(answer), later, fields };
 }
 
 export const changed = record({ version: whole });

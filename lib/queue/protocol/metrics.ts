@@ -27,11 +27,7 @@ const packedFamilies: t.Codec<readonly MetricFamily[]> = {
     families.decode(unpack(t.binary.decode(packed, thing), MOST_VALUES), thing),
 };
 
-export const metricsMethod = readMethod(
-  "process.metrics",
-  t.record({
-    /** Name of the caller; only for the log. */
-    asker: t.label,
-  }),
-  t.record({ families: packedFamilies }),
-);
+export const metricsMethod = readMethod("process.metrics", {
+  /** Name of the caller; only for the log. */
+  asker: t.label,
+}, { families: packedFamilies });

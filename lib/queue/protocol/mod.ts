@@ -18,7 +18,6 @@ export * from "./metadata.ts";
 export * from "./method.ts";
 export * from "./metrics.ts";
 export * from "./partitions.ts";
-export * from "./positions.ts";
 export * from "./registrations.ts";
 export * from "./status.ts";
 export * from "./compaction.ts";

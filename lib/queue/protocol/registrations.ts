@@ -19,29 +19,25 @@ export const registerFields = {
 
 export const registerMethod = commandMethod(
   "manager.register",
-  t.record(registerFields),
-  t.record({ id: t.whole, partitions: t.whole }),
+  registerFields,
+  { id: t.whole, partitions: t.whole },
 );
 
 /** A registration, read linearizably. */
-export const registrationMethod = method(
-  "manager.registration",
-  t.record({
-    kind,
-    id: t.whole,
-    /** Refused with `wrong_topic` where the registration belongs to another one. */
-    topic: t.text,
-  }),
-  t.record({
-    /** As given at the registration. */
-    partition: t.nullable(t.whole),
-    /** Partitions that the topic had at the registration, and has now: never fewer. */
-    registeredPartitions: t.whole,
-    partitions: t.whole,
-    /** Group of partition 0: shows whether a client's metadata are of this topic or a namesake. */
-    firstGroupId: t.token,
-  }),
-);
+export const registrationMethod = method("manager.registration", {
+  kind,
+  id: t.whole,
+  /** Refused with `wrong_topic` where the registration belongs to another one. */
+  topic: t.text,
+}, {
+  /** As given at the registration. */
+  partition: t.nullable(t.whole),
+  /** Partitions that the topic had at the registration, and has now: never fewer. */
+  registeredPartitions: t.whole,
+  partitions: t.whole,
+  /** Group of partition 0: shows whether a client's metadata are of this topic or a namesake. */
+  firstGroupId: t.token,
+});
 export type RegistrationAnswer = AnswerOf<typeof registrationMethod>;
 
 const former = t.record({ topic: t.text });
@@ -53,21 +49,13 @@ const former = t.record({ topic: t.text });
  * never deleted: it is retired (and refused from then on), its positions are deleted in the
  * partitions, and it is forgotten. A producer is forgotten at once.
  */
-export const retireConsumerMethod = method(
-  "manager.retire_consumer",
-  t.record({ id: t.whole }),
-  former,
-);
+export const retireConsumerMethod = method("manager.retire_consumer", { id: t.whole }, former);
 
 /** Asks which of a broker's consumers are not registered: their positions are to be deleted. */
 export const unknownConsumersMethod = readMethod(
   "manager.unknown_consumers",
-  t.record({ consumers: t.list(t.whole) }),
-  t.record({ consumers: t.list(t.whole) }),
+  { consumers: t.list(t.whole) },
+  { consumers: t.list(t.whole) },
 );
 
-export const forgetMethod = commandMethod(
-  "manager.forget",
-  t.record({ kind, id: t.whole }),
-  former,
-);
+export const forgetMethod = commandMethod("manager.forget", { kind, id: t.whole }, former);

@@ -32,17 +32,12 @@ export function outlivesTopic({ name, value }: TopicOption): boolean {
   return name === AUTO_CREATE && value === "false";
 }
 
-export const topicOptionsMethod = readMethod(
-  "manager.topic_options",
-  t.record({ consistency }),
-  t.record({
-    /** Sorted by name; topics without any are left out. */
-    topics: t.list(t.record({ topic: t.name, options: topicOptions })),
-    /** Topics that were deleted in the last minutes and do not exist, with the time since then. */
-    deleted: t.list(t.record({ topic: t.name, agoMs: t.whole })),
-  }),
-  { since: 2, act: "read more of topics than their retention" },
-);
+export const topicOptionsMethod = readMethod("manager.topic_options", { consistency }, {
+  /** Sorted by name; topics without any are left out. */
+  topics: t.list(t.record({ topic: t.name, options: topicOptions })),
+  /** Topics that were deleted in the last minutes and do not exist, with the time since then. */
+  deleted: t.list(t.record({ topic: t.name, agoMs: t.whole })),
+}, { since: 2, act: "read more of topics than their retention" });
 
 /** As `createTopicMethod`, with options. */
 export const createConfiguredTopicMethod = commandMethod(
@@ -54,14 +49,14 @@ export const createConfiguredTopicMethod = commandMethod(
 
 export const configureTopicMethod = commandMethod(
   "manager.configure_topic",
-  t.record({
+  {
     name: t.text,
     /** Null leaves the limit, 0 lifts it. */
     retentionBytes: t.nullable(t.whole),
     retentionMs: t.nullable(t.whole),
     /** A null value takes an option back; others stay as they are. */
     options: t.list(t.record({ name: t.token, value: t.nullable(t.text) })),
-  }),
+  },
   changed,
   { since: 2, act: "set more of a topic than its retention" },
 );

@@ -27,7 +27,7 @@ export const LONGEST_TRANSACTION_MS = 15 * 60_000;
  */
 export const beginProducerMethod = method(
   "transactions.begin_producer",
-  t.record({
+  {
     ...partitionFields,
     ...askerField,
     id: t.text,
@@ -35,7 +35,7 @@ export const beginProducerMethod = method(
     timeoutMs: t.whole,
     /** What the caller has been up to now: it is refused where another one has come since. */
     former: t.nullable(identity),
-  }),
+  },
   identity,
   TRANSACTIONS,
 );
@@ -43,7 +43,7 @@ export const beginProducerMethod = method(
 /** Partitions and groups take part from now on; the first ones open a transaction. */
 export const takePartMethod = method(
   "transactions.take_part",
-  t.record({
+  {
     ...partitionFields,
     ...askerField,
     id: t.text,
@@ -51,15 +51,15 @@ export const takePartMethod = method(
     partitions: t.list(t.record({ topic: t.name, partition: t.whole })),
     /** Groups whose offsets are committed with it. */
     groups: t.list(t.name),
-  }),
-  t.record({}),
+  },
+  {},
   TRANSACTIONS,
 );
 
-/** Commits or aborts. The answer comes as soon as that is certain; readers see it a moment later. */
+/** Commits or aborts, and answers with the next identity. Readers see the outcome a moment later. */
 export const endTransactionMethod = method(
   "transactions.end",
-  t.record({
+  {
     ...partitionFields,
     ...askerField,
     id: t.text,
@@ -67,8 +67,7 @@ export const endTransactionMethod = method(
     commit: t.flag,
     /** The producer has another epoch from now on: whatever of this transaction comes late is void. */
     renew: t.flag,
-  }),
-  /** With which it goes on. */
+  },
   identity,
   TRANSACTIONS,
 );
@@ -87,46 +86,36 @@ const keptOffset = t.record({
 export type TransactionalOffset = t.Decoded<typeof keptOffset>;
 
 /** The leader of a group's home keeps offsets, which count when the transaction is committed. */
-export const keepOffsetsMethod = method(
-  "transactions.keep_offsets",
-  t.record({
-    ...partitionFields,
-    ...askerField,
-    ...producer,
-    group: t.name,
-    offsets: t.list(keptOffset),
-  }),
-  t.record({
-    /** One for each offset, in the form of `errorToWire`; null where it is kept. */
-    errors: t.list(t.packed),
-  }),
-  TRANSACTIONS,
-);
+export const keepOffsetsMethod = method("transactions.keep_offsets", {
+  ...partitionFields,
+  ...askerField,
+  ...producer,
+  group: t.name,
+  offsets: t.list(keptOffset),
+}, {
+  /** One for each offset, in the form of `errorToWire`; null where it is kept. */
+  errors: t.list(t.packed),
+}, TRANSACTIONS);
 export type KeepOffsetsRequest = RequestOf<typeof keepOffsetsMethod>;
 
 /** The ids of one home that the caller may use. */
-export const transactionalIdsMethod = readMethod(
-  "transactions.list",
-  t.record({
-    ...partitionFields,
-    ...askerField,
-    /** Null: all. */
-    id: t.nullable(t.text),
-  }),
-  t.record({
-    ids: t.list(t.record({
-      id: t.text,
-      ...producer,
-      timeoutMs: t.whole,
-      /** `ended`: not all partitions know of it yet. */
-      state: t.word("idle", "open", "ended"),
-      /** What became of the last one; null: there was none. */
-      committed: t.nullable(t.flag),
-      /** Stamp at which it got into this state. */
-      sinceMs: t.whole,
-      partitions: t.list(t.record({ topic: t.name, partition: t.whole })),
-    })),
-  }),
-  TRANSACTIONS,
-);
+export const transactionalIdsMethod = readMethod("transactions.list", {
+  ...partitionFields,
+  ...askerField,
+  /** Null: all. */
+  id: t.nullable(t.text),
+}, {
+  ids: t.list(t.record({
+    id: t.text,
+    ...producer,
+    timeoutMs: t.whole,
+    /** `ended`: not all partitions know of it yet. */
+    state: t.word("idle", "open", "ended"),
+    /** What became of the last one; null: there was none. */
+    committed: t.nullable(t.flag),
+    /** Stamp at which it got into this state. */
+    sinceMs: t.whole,
+    partitions: t.list(t.record({ topic: t.name, partition: t.whole })),
+  })),
+}, TRANSACTIONS);
 export type TransactionalId = AnswerOf<typeof transactionalIdsMethod>["ids"][number];

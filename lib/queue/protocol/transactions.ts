@@ -30,20 +30,20 @@ export type EndedTransaction = t.Decoded<typeof ended>;
  */
 export const closeTransactionsMethod = method(
   "broker.close_transactions",
-  t.record({ ...partitionFields, ended: t.list(ended) }),
-  t.record({}),
+  { ...partitionFields, ended: t.list(ended) },
+  {},
   TRANSACTIONS,
 );
 
 /** A partition's leader asks it before the first batch of a transaction is appended. */
 export const takesPartMethod = readMethod(
   "transactions.takes_part",
-  t.record({ ...partitionFields, ...producer, place }),
-  t.record({
+  { ...partitionFields, ...producer, place },
+  {
     /** False: no transaction of that producer and epoch is open that the partition was added to. */
     open: t.flag,
     /** How to close one that is open in the partition all the same; null while it is open. */
     ended: t.nullable(ended),
-  }),
+  },
   TRANSACTIONS,
 );

@@ -11,34 +11,26 @@ import {
 } from "./method.ts";
 
 /** Has a broker emptied, or ends that; what has to happen then goes on by itself. */
-export const drainBrokerMethod = commandMethod(
-  "manager.drain_broker",
-  t.record({
-    /** Name of the broker. */
-    broker: t.text,
-    /** False ends the draining; what has moved stays where it is. */
-    draining: t.flag,
-  }),
-  changed,
-);
+export const drainBrokerMethod = commandMethod("manager.drain_broker", {
+  /** Name of the broker. */
+  broker: t.text,
+  /** False ends the draining; what has moved stays where it is. */
+  draining: t.flag,
+}, changed);
 
 /** Forgets a broker that holds nothing; its identity is never admitted again. */
 export const removeBrokerMethod = commandMethod(
   "manager.remove_broker",
-  t.record({ broker: t.text }),
+  { broker: t.text },
   changed,
 );
 
-export const rebalanceMethod = method(
-  "manager.rebalance",
-  t.nullable(t.flag) as t.Codec<null>,
-  t.record({
-    /** Partitions that are on their way. */
-    moving: t.whole,
-    /** Partitions that are still to be moved, or to get another preferred leader. */
-    planned: t.whole,
-  }),
-);
+export const rebalanceMethod = method("manager.rebalance", t.nullable(t.flag) as t.Codec<null>, {
+  /** Partitions that are on their way. */
+  moving: t.whole,
+  /** Partitions that are still to be moved, or to get another preferred leader. */
+  planned: t.whole,
+});
 /** Evens out the load for a few seconds; the command repeats it until nothing is left. */
 export type RebalanceAnswer = AnswerOf<typeof rebalanceMethod>;
 
@@ -72,7 +64,7 @@ export const recoverPartitionMethod = commandMethod(
 /** What a replica has, whether or not its group has a leader. */
 export const surveyMethod = readMethod(
   "broker.survey",
-  t.record({ ...partitionFields }),
+  partitionFields,
   t.grown(
     t.record({
       /** Of the last entry on the disk. */
@@ -94,6 +86,6 @@ export type SurveyAnswer = AnswerOf<typeof surveyMethod>;
 /** The next message gets `offset`, for a partition that is restored from a backup. */
 export const advanceMethod = method(
   "broker.advance",
-  t.record({ ...partitionFields, offset: t.whole }),
-  t.record({ endOffset: t.whole }),
+  { ...partitionFields, offset: t.whole },
+  { endOffset: t.whole },
 );

@@ -2,14 +2,7 @@
 
 import * as t from "../../base/codec.ts";
 import { questionMethod } from "./metadata.ts";
-import {
-  type Changed,
-  changed,
-  type CommandMethod,
-  commandMethod,
-  method,
-  readMethod,
-} from "./method.ts";
+import { changed, commandMethod, type Form, method, readMethod } from "./method.ts";
 
 /**
  * `produce`: append messages. `consume`: read messages, keep offsets, join groups. `admin`: both,
@@ -44,34 +37,22 @@ export const userRecord = t.record({
 });
 export type UserRecord = t.Decoded<typeof userRecord>;
 
-function changeOfUsers<Fields extends object>(
-  methodName: string,
-  fields: t.Codec<Fields>,
-): CommandMethod<Fields, Changed> {
-  return { ...commandMethod(methodName, fields, changed), changesUsers: true };
+function changeOfUsers<Fields extends Form>(methodName: string, fields: Fields) {
+  return { ...commandMethod(methodName, fields, changed), changesUsers: true as const };
 }
 
 /** Adds a user. The first one must administer the cluster: others are refused from then on. */
 export const addUserMethod = changeOfUsers(
   "manager.add_user",
-  t.record({ user: t.text, verifiers, grants: t.list(grant) }),
+  { user: t.text, verifiers, grants: t.list(grant) },
 );
 
-export const setPasswordMethod = changeOfUsers(
-  "manager.set_password",
-  t.record({ user: t.text, verifiers }),
-);
+export const setPasswordMethod = changeOfUsers("manager.set_password", { user: t.text, verifiers });
 
-export const removeUserMethod = changeOfUsers(
-  "manager.remove_user",
-  t.record({ user: t.text }),
-);
+export const removeUserMethod = changeOfUsers("manager.remove_user", { user: t.text });
 
 /** Gives a user a right, or takes exactly that right away. */
-export const grantMethod = changeOfUsers(
-  "manager.grant",
-  t.record({ user: t.text, grant, granted: t.flag }),
-);
+export const grantMethod = changeOfUsers("manager.grant", { user: t.text, grant, granted: t.flag });
 
 const userSummary = t.record({ name: t.name, grants: t.list(grant), createdAtMs: t.whole });
 
@@ -91,21 +72,17 @@ export const whoamiMethod = questionMethod("manager.whoami", {
 });
 
 /** All users with their verifiers: for brokers, and for backups. */
-export const userDirectoryMethod = readMethod(
-  "manager.user_directory",
-  t.record({
-    /** Version that the caller has; 0: none. */
-    knownVersion: t.whole,
-    /** The answer may be held back this long while nothing is newer. */
-    maxWaitMs: t.whole,
-  }),
-  t.record({
-    /** From 1; rises with each change. */
-    version: t.whole,
-    /** Null where the caller has the newest. */
-    users: t.nullable(t.list(userRecord)),
-  }),
-);
+export const userDirectoryMethod = readMethod("manager.user_directory", {
+  /** Version that the caller has; 0: none. */
+  knownVersion: t.whole,
+  /** The answer may be held back this long while nothing is newer. */
+  maxWaitMs: t.whole,
+}, {
+  /** From 1; rises with each change. */
+  version: t.whole,
+  /** Null where the caller has the newest. */
+  users: t.nullable(t.list(userRecord)),
+});
 
 /** An administrative act, carried out or refused. */
 const actFields = {
@@ -135,8 +112,4 @@ export const auditMethod = questionMethod("manager.audit", {
  * Notes what a broker did for a client by itself, or refused: such as to delete messages. For servers
  * of the cluster only. `timeMs` is that of the managers.
  */
-export const noteActMethod = method(
-  "manager.note_act",
-  t.record({ requestId: t.token, ...actFields }),
-  t.record({}),
-);
+export const noteActMethod = method("manager.note_act", { requestId: t.token, ...actFields }, {});

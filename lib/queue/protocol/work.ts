@@ -33,12 +33,7 @@ export function noSuchWork(group: string): TrilogError {
 }
 
 /** Makes the homes where there are none yet, for a worker on these topics. */
-export const openHomesMethod = method(
-  "manager.open_homes",
-  t.record({ topics: t.list(t.name) }),
-  t.record({}),
-  WORK,
-);
+export const openHomesMethod = method("manager.open_homes", { topics: t.list(t.name) }, {}, WORK);
 
 /** What a person may set of a work group. */
 export const workSettings = t.record({
@@ -115,47 +110,42 @@ const job = t.record({
 });
 export type WorkJob = t.Decoded<typeof job>;
 
-export const workMethod = method(
-  "groups.work",
-  t.record({
-    ...partitionFields,
-    group: t.name,
-    /** The worker's own name: random, and never used again. */
-    worker: t.token,
-    /** For people: which program it is. */
-    client: t.label,
-    topics: t.list(t.name),
-    /** Only jobs of these partitions; null: of all that the topics have. */
-    places: t.nullable(t.list(t.record({ topic: t.name, partition: t.whole }))),
-    /** Where a partition is new to the group, it begins behind the last message, not at the first. */
-    fromEnd: t.flag,
-    /** They count in its first turn, and where there is no such group. */
-    settings: wantedSettings,
-    results: t.list(workResult),
-    /**
-     * Number of this call among those of the worker that ask for jobs: a repeat gets the same ones. 0:
-     * it asks for none.
-     */
-    turn: t.whole,
-    /** Jobs that it has room for, and their bytes. */
-    room: t.whole,
-    roomBytes: t.whole,
-    /**
-     * All deliveries that it has, to keep its leases under a new leader; null: says nothing. A worker that
-     * has none and asks for none has left.
-     */
-    held: t.nullable(t.list(delivery)),
-    /** The answer may be held back this long while there is no job. */
-    maxWaitMs: t.whole,
-  }),
-  t.record({
-    jobs: t.list(job),
-    leaseMs: t.whole,
-    /** Of those that it said it held: what other workers may have by now. */
-    lost: t.list(delivery),
-  }),
-  WORK,
-);
+export const workMethod = method("groups.work", {
+  ...partitionFields,
+  group: t.name,
+  /** The worker's own name: random, and never used again. */
+  worker: t.token,
+  /** For people: which program it is. */
+  client: t.label,
+  topics: t.list(t.name),
+  /** Only jobs of these partitions; null: of all that the topics have. */
+  places: t.nullable(t.list(t.record({ topic: t.name, partition: t.whole }))),
+  /** Where a partition is new to the group, it begins behind the last message, not at the first. */
+  fromEnd: t.flag,
+  /** They count in its first turn, and where there is no such group. */
+  settings: wantedSettings,
+  results: t.list(workResult),
+  /**
+   * Number of this call among those of the worker that ask for jobs: a repeat gets the same ones. 0:
+   * it asks for none.
+   */
+  turn: t.whole,
+  /** Jobs that it has room for, and their bytes. */
+  room: t.whole,
+  roomBytes: t.whole,
+  /**
+   * All deliveries that it has, to keep its leases under a new leader; null: says nothing. A worker that
+   * has none and asks for none has left.
+   */
+  held: t.nullable(t.list(delivery)),
+  /** The answer may be held back this long while there is no job. */
+  maxWaitMs: t.whole,
+}, {
+  jobs: t.list(job),
+  leaseMs: t.whole,
+  /** Of those that it said it held: what other workers may have by now. */
+  lost: t.list(delivery),
+}, WORK);
 export type WorkRequest = RequestOf<typeof workMethod>;
 export type WorkAnswer = AnswerOf<typeof workMethod>;
 
@@ -172,45 +162,40 @@ export const resetPlace = t.record({
 /** A person's word about jobs that are dead. */
 export const deadJobsMethod = method(
   "groups.dead_jobs",
-  t.record({
+  {
     ...partitionFields,
     group: t.name,
     /** `revive`: they wait again, as if they had never been handed out. `drop`: they are finished. */
     act: t.word("revive", "drop"),
-  }),
-  t.record({ jobs: t.whole }),
+  },
+  { jobs: t.whole },
   WORK,
 );
 
 /** Has a group without workers begin anew in partitions, or forget them. */
 export const resetWorkMethod = method(
   "groups.reset_work",
-  t.record({ ...partitionFields, group: t.name, places: t.list(resetPlace) }),
-  t.record({}),
+  { ...partitionFields, group: t.name, places: t.list(resetPlace) },
+  {},
   WORK,
 );
 
 /** Forgets a group and how far it has come. */
 export const deleteWorkMethod = method(
   "groups.delete_work",
-  t.record({ ...partitionFields, group: t.name }),
-  t.record({ existed: t.flag }),
+  { ...partitionFields, group: t.name },
+  { existed: t.flag },
   WORK,
 );
 
-export const listWorkMethod = readMethod(
-  "groups.list_work",
-  t.record(partitionFields),
-  t.record({
-    groups: t.list(t.record({
-      group: t.name,
-      topics: t.list(t.name),
-      workers: t.whole,
-      partitions: t.whole,
-    })),
-  }),
-  WORK,
-);
+export const listWorkMethod = readMethod("groups.list_work", partitionFields, {
+  groups: t.list(t.record({
+    group: t.name,
+    topics: t.list(t.name),
+    workers: t.whole,
+    partitions: t.whole,
+  })),
+}, WORK);
 export type WorkSummary = AnswerOf<typeof listWorkMethod>["groups"][number];
 
 /** How far a group has come in a partition, as a backup keeps it. Jobs that are out wait again. */
@@ -234,7 +219,7 @@ export type SavedLane = t.Decoded<typeof savedLane>;
 
 export const saveLaneMethod = readMethod(
   "groups.save_lane",
-  t.record({ ...partitionFields, group: t.name, topic: t.name, partition: t.whole }),
+  { ...partitionFields, group: t.name, topic: t.name, partition: t.whole },
   savedLane,
   WORK,
 );
@@ -242,13 +227,13 @@ export const saveLaneMethod = readMethod(
 /** Makes a group, where there is none, and has it go on in a partition that it does not know yet. */
 export const restoreLaneMethod = method(
   "groups.restore_lane",
-  t.record({
+  {
     ...partitionFields,
     group: t.name,
     settings: workSettings,
     lane: t.nullable(savedLane),
-  }),
-  t.record({}),
+  },
+  {},
   WORK,
 );
 
@@ -275,8 +260,8 @@ export type WorkLane = t.Decoded<typeof workLane>;
 
 export const describeWorkMethod = readMethod(
   "groups.describe_work",
-  t.record({ ...partitionFields, group: t.name }),
-  t.record({
+  { ...partitionFields, group: t.name },
+  {
     settings: workSettings,
     createdAtMs: t.whole,
     lanes: t.list(workLane),
@@ -289,7 +274,7 @@ export const describeWorkMethod = readMethod(
       oldestMs: t.whole,
       lastHeardMs: t.whole,
     })),
-  }),
+  },
   WORK,
 );
 export type WorkDescription = AnswerOf<typeof describeWorkMethod>;
@@ -297,13 +282,13 @@ export type WorkDescription = AnswerOf<typeof describeWorkMethod>;
 /** The workers that got a job, as far as the leader of its group's home remembers. */
 export const traceJobMethod = readMethod(
   "groups.trace_job",
-  t.record({
+  {
     ...partitionFields,
     group: t.name,
     topic: t.name,
     partition: t.whole,
     offset: t.whole,
-  }),
-  t.record({ receivers: t.list(receiver) }),
+  },
+  { receivers: t.list(receiver) },
   WORK,
 );
