@@ -82,6 +82,21 @@ export function within<T>(
   });
 }
 
+/** Whether `work`, which does not reject, resolves within `timeoutMs`. */
+export function resolvesWithin(
+  clock: Clock,
+  timeoutMs: number,
+  work: Promise<unknown>,
+): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = clock.after(timeoutMs, () => resolve(false));
+    void work.then(() => {
+      timer.cancel();
+      resolve(true);
+    });
+  });
+}
+
 /** The end of a request whose last attempt failed with `error` and that has no time for another. */
 export function gaveUp(error: TrilogError, mayHaveHappened: boolean): TrilogError {
   const [code, act] = mayHaveHappened

@@ -50,7 +50,7 @@ export interface RequestBounds {
   /** The request is refused where the topic was deleted and another of its name was made. */
   readonly pin?: PartitionPin | undefined;
   /** The request is about the offset of this group, whose home may answer in place of the partition. */
-  readonly group?: string;
+  readonly group?: string | undefined;
 }
 
 /** What readers and consumers need of their client. */

@@ -280,16 +280,11 @@ export class Client {
     let route: Route | null = null;
     const ending = await retry.run(async (leftMs) => {
       route = null;
-      const found = await within(
-        this.clock,
-        leftMs,
-        this.pinnedRoute(topic, partition, pin),
-        () => {
-          const state = `no manager has named the leader of ${topic}/${partition} in time`;
-          return new TrilogError("unavailable", `Cannot use partition: ${state}`);
-        },
-      );
-      route = found;
+      const finding = this.pinnedRoute(topic, partition, pin);
+      route = await within(this.clock, leftMs, finding, () => {
+        const state = `no manager has named the leader of ${topic}/${partition} in time`;
+        return new TrilogError("unavailable", `Cannot use partition: ${state}`);
+      });
       const attemptMs = Math.min(retry.leftMs, heldMs(request) + ATTEMPT_MS);
       const answer = await this.askLeader(route, method, request, attemptMs)
         .catch((thrown) => {
@@ -299,11 +294,8 @@ export class Client {
       if (pin !== undefined) pin.groupId ??= route.groupId;
       return answer;
     }, (error) => {
-      const pauseMs = route !== null
-        ? this.noteFailure(route, error)
-        : error.retryable
-        ? ROUTE_PAUSE_MS
-        : null;
+      const withoutRouteMs = error.retryable ? ROUTE_PAUSE_MS : null;
+      const pauseMs = route === null ? withoutRouteMs : this.noteFailure(route, error);
       return pauseMs !== null && signal?.aborted ? Infinity : pauseMs;
     });
     if (ending.kind === "answered") return ending.answer;
@@ -368,12 +360,8 @@ export class Client {
     } catch (thrown) {
       const { address } = route;
       const broker = { address, name: this.routing.brokerAt(address) };
-      throw this.troubles.note(
-        groupId,
-        this.routing.labelOf(groupId),
-        broker,
-        ofOneServer(address, toTrilogError(thrown)),
-      );
+      const error = ofOneServer(address, toTrilogError(thrown));
+      throw this.troubles.note(groupId, this.routing.labelOf(groupId), broker, error);
     }
   }
 

@@ -11,7 +11,7 @@ import { deferred } from "../../base/deferred.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { BatchRecord } from "../batch/batch_reader.ts";
 import type { PartitionRequest, PartitionRequests } from "./access.ts";
-import type { ConsumerOptions, ConsumerSettings } from "./consumer_options.ts";
+import type { ConsumerSettings } from "./consumer_options.ts";
 import { PartitionReader } from "./partition_reader.ts";
 import {
   type AssignedPartition,
@@ -21,25 +21,13 @@ import {
   type Method,
 } from "../protocol/mod.ts";
 
-type Setting =
-  | "from"
-  | "onBehind"
-  | "autoCommit"
-  | "maxBytes"
-  | "patienceMs"
-  | "revokeMs"
-  | "until";
-
-/** What a partition needs to know of its consumer. */
-interface ConsumedOptions extends Pick<ConsumerSettings, Setting>, Pick<ConsumerOptions, "onLoss"> {
+/** What a partition needs of its consumer. */
+interface ConsumedOptions extends ConsumerSettings {
   readonly group: string;
   /** Name of the member that the partition is granted to. */
   readonly member: string;
   /** Aborts when the consumer has stopped. */
   readonly signal: AbortSignal;
-}
-
-export interface ConsumedEvents {
   /** There are messages to hand out, or there will be no more. */
   readonly onNews: (partition: ConsumedPartition) => void;
   /** It is not consumed here any more: given up, or lost to another member. */
@@ -67,8 +55,10 @@ export class ConsumedPartition {
   readonly partition: number;
   readonly groupId: string;
   readonly generation: number;
+  /** Whether it is to go to another member; see {@link setRevoked}. */
+  isRevoked = false;
+  isPaused = false;
   private readonly born: number;
-  private readonly member: string;
   private readonly signal: AbortSignal;
   private readonly ending = new AbortController();
   private readonly backoff: Backoff;
@@ -86,7 +76,6 @@ export class ConsumedPartition {
   private seeks = 0;
   /** How many seeks there were when what is asked for now was chosen. */
   private heededSeeks = 0;
-  private paused = false;
   private done = 0;
   private committed = 0;
   /** The partition has offsets up to here, as far as is known. */
@@ -94,7 +83,6 @@ export class ConsumedPartition {
   /** What is to be committed, and the work on it. */
   private wanted = 0;
   private committing: Promise<void> | null = null;
-  private revoked = false;
   private revokeTimer: Timer | null = null;
   /** The program's listener to the revocation, until it is done. */
   private listening: Promise<void> | null = null;
@@ -110,14 +98,12 @@ export class ConsumedPartition {
     private readonly access: PartitionRequests,
     grant: AssignedPartition,
     private readonly options: ConsumedOptions,
-    private readonly events: ConsumedEvents,
   ) {
     this.topic = grant.topic;
     this.partition = grant.partition;
     this.groupId = grant.groupId;
     this.generation = grant.generation;
     this.born = grant.born;
-    this.member = options.member;
     this.signal = AbortSignal.any([options.signal, this.ending.signal]);
     this.backoff = new Backoff(access.random, PAUSES);
     this.answeredMs = access.clock.monotonicMs();
@@ -127,11 +113,6 @@ export class ConsumedPartition {
     return this.signal.aborted;
   }
 
-  /** Whether it is to go to another member. */
-  get isRevoked(): boolean {
-    return this.revoked;
-  }
-
   /** Whether nothing more will be handed out: the end was reached, or it failed. */
   get atEnd(): boolean {
     return this.suspended || (this.finished && !this.hasMessages);
@@ -139,11 +120,8 @@ export class ConsumedPartition {
 
   /** Whether {@link take} has something. */
   get hasMessages(): boolean {
-    return !this.ended && !this.revoked && !this.paused && this.nextRecord < this.records.length;
-  }
-
-  get isPaused(): boolean {
-    return this.paused;
+    return !this.ended && !this.isRevoked && !this.isPaused &&
+      this.nextRecord < this.records.length;
   }
 
   /** Whether something that was handed out is not committed. */
@@ -170,7 +148,7 @@ export class ConsumedPartition {
   settle(offset: number = Infinity): void {
     this.done = Math.max(this.done, Math.min(offset, this.handed));
     this.passOver();
-    if (this.revoked && this.options.autoCommit) void this.drain();
+    if (this.isRevoked && this.options.autoCommit) void this.drain();
   }
 
   /** Compactions and aborted transactions leave offsets out: a group with nothing to do is at the end. */
@@ -201,9 +179,9 @@ export class ConsumedPartition {
 
   /** While it is paused nothing is handed out. */
   setPaused(paused: boolean): void {
-    if (this.paused === paused || this.ended) return;
-    this.paused = paused;
-    this.events.onNews(this);
+    if (this.isPaused === paused || this.ended) return;
+    this.isPaused = paused;
+    this.options.onNews(this);
   }
 
   /** Goes on at another offset; what was fetched is dropped, what was handed out counts as done. */
@@ -215,7 +193,7 @@ export class ConsumedPartition {
     this.finished = false;
     if (this.started) this.handed = this.done = this.openFrom = offset;
     else this.sought = offset;
-    this.events.onNews(this);
+    this.options.onNews(this);
     this.wakeUp();
   }
 
@@ -229,8 +207,8 @@ export class ConsumedPartition {
    * be committed for a while, nothing else is handed out. It stays until `listening` has resolved.
    */
   setRevoked(revoked: boolean, listening: Promise<void> | null = null): void {
-    if (this.revoked === revoked || this.ended) return;
-    this.revoked = revoked;
+    if (this.isRevoked === revoked || this.ended) return;
+    this.isRevoked = revoked;
     this.revokeTimer?.cancel();
     this.listening = listening;
     listening?.then(() => {
@@ -239,13 +217,13 @@ export class ConsumedPartition {
       this.giveUpWhenClean();
     });
     if (!revoked) {
-      if (this.hasMessages) this.events.onNews(this);
+      if (this.hasMessages) this.options.onNews(this);
       return;
     }
     this.revokeTimer = this.access.clock.after(this.options.revokeMs, () => this.end());
     if (this.options.autoCommit) void this.drain();
     this.giveUpWhenClean();
-    this.events.onNews(this);
+    this.options.onNews(this);
   }
 
   /** Stops consuming it at once. */
@@ -254,19 +232,19 @@ export class ConsumedPartition {
     this.revokeTimer?.cancel();
     this.ending.abort();
     this.wakeUp();
-    this.events.onEnded(this);
+    this.options.onEnded(this);
   }
 
   private giveUpWhenClean(): void {
     const clean = !this.uncommitted && this.committing === null;
-    if (this.revoked && clean && this.listening === null) this.end();
+    if (this.isRevoked && clean && this.listening === null) this.end();
   }
 
   /** Commits what is done, as often as it takes, while the partition is to go and is not gone. */
   private async drain(): Promise<void> {
     if (this.draining) return;
     this.draining = true;
-    while (!this.ended && this.revoked && this.committed < this.done) {
+    while (!this.ended && this.isRevoked && this.committed < this.done) {
       await this.commit().catch(() => sleep(this.access.clock, PAUSES.firstMs));
     }
     this.draining = false;
@@ -316,7 +294,7 @@ export class ConsumedPartition {
     const patient = silentMs <= this.options.patienceMs;
     if (error.retryable && patient) return await sleep(this.access.clock, this.backoff.next());
     this.suspended = !error.retryable;
-    this.events.onFailed(error);
+    this.options.onFailed(error);
     if (this.suspended) await this.woken();
     else await sleep(this.access.clock, this.backoff.next());
     this.suspended = false;
@@ -346,12 +324,8 @@ export class ConsumedPartition {
   }
 
   private startAt(offset: number): void {
-    this.openFrom =
-      this.handed =
-      this.done =
-      this.committed =
-      this.wanted =
-        offset;
+    this.openFrom = this.handed = this.done = offset;
+    this.committed = this.wanted = offset;
   }
 
   private async boundAt(at: "earliest" | "latest"): Promise<number> {
@@ -387,22 +361,23 @@ export class ConsumedPartition {
       patienceMs: REQUEST_MS,
       signal,
       groupId: this.groupId,
-      onLoss: (from, to) => this.options.onLoss?.({ topic, partition, from, to }),
+      onLoss: (from, to) => this.options.onLoss({ topic, partition, from, to }),
     });
     // Others may have come further than the end that this member looked up; or there is no such offset.
-    if (this.handed > end) await this.requireInLog(reader);
+    if (this.handed > end && reader.offset > await this.boundAt("latest")) {
+      await this.skipTo(reader);
+    }
     while (!this.ended && seeks === this.seeks) {
       if (reader.offset >= end) {
         this.finished = true;
-        this.events.onNews(this);
-        await this.woken();
+        await this.announce();
         continue;
       }
       const records = await this.fetch(reader);
       if (this.ended || seeks !== this.seeks) return;
       this.records = records.filter(({ offset }) => offset < end);
       this.nextRecord = 0;
-      if (this.records.length > 0) await this.handOut();
+      if (this.records.length > 0) await this.announce();
       else {
         this.emptyTo = Math.min(reader.offset, end);
         this.passOver();
@@ -422,10 +397,6 @@ export class ConsumedPartition {
       await this.skipTo(reader, error);
       return [];
     }
-  }
-
-  private async requireInLog(reader: PartitionReader): Promise<void> {
-    if (reader.offset > await this.boundAt("latest")) await this.skipTo(reader);
   }
 
   /** Retention was faster than this group, or the group is beyond the end. */
@@ -449,11 +420,11 @@ export class ConsumedPartition {
     reader.seek(this.handed);
   }
 
-  /** Waits until everything that was fetched was handed out. */
-  private async handOut(): Promise<void> {
-    const taken = this.woken();
-    this.events.onNews(this);
-    await taken;
+  /** Notifies the consumer, and waits: see {@link woken}. */
+  private async announce(): Promise<void> {
+    const woken = this.woken();
+    this.options.onNews(this);
+    await woken;
   }
 
   /** Resolves when all messages are taken, after a seek, and at the end. */
@@ -482,8 +453,8 @@ export class ConsumedPartition {
   }
 
   private claimant() {
-    const { generation, member } = this;
-    return { group: this.options.group, generation, member };
+    const { group, member } = this.options;
+    return { group, generation: this.generation, member };
   }
 
   private answered(): void {
@@ -498,14 +469,9 @@ export class ConsumedPartition {
     atHome = false,
   ): Promise<Answer> {
     const { topic, partition, signal } = this;
-    const bounds = { deadlineMs: REQUEST_MS, signal, pin: { groupId: this.groupId } };
-    const answer = await this.access.partitionRequest(
-      topic,
-      partition,
-      method,
-      request,
-      atHome ? { ...bounds, group: this.options.group } : bounds,
-    );
+    const group = atHome ? this.options.group : undefined;
+    const bounds = { deadlineMs: REQUEST_MS, signal, pin: { groupId: this.groupId }, group };
+    const answer = await this.access.partitionRequest(topic, partition, method, request, bounds);
     this.answered();
     return answer;
   }

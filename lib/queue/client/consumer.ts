@@ -21,16 +21,14 @@ import { type GroupAccess, GroupMembership } from "./group_membership.ts";
 import { GroupWatch } from "./group_watch.ts";
 import { type Message, type MessageBatch, messageOf } from "./message.ts";
 import { nameOption, wholeOption } from "./options.ts";
-import type { GroupAssignment } from "../protocol/mod.ts";
+import { type AssignedPartition, byPlace, type GroupAssignment } from "../protocol/mod.ts";
 import { RebalanceListeners } from "./rebalance_listeners.ts";
 
 /** What a consumer needs of its client; tests put a cluster of their own behind it. */
 export type ConsumerAccess = PartitionRequests & GroupAccess;
 
 /** What a transaction uses of a partition; the package's declarations name nothing of the protocol. */
-export interface UncommittedPartition {
-  readonly topic: string;
-  readonly partition: number;
+export interface UncommittedPartition extends TopicPartition {
   readonly groupId: string;
   readonly handedOut: {
     readonly generation: number;
@@ -51,9 +49,7 @@ export interface Uncommitted {
   readonly lost: TrilogError | null;
 }
 
-interface Taken {
-  readonly topic: string;
-  readonly partition: number;
+interface Taken extends TopicPartition {
   /** At least one. */
   readonly records: readonly BatchRecord[];
 }
@@ -108,7 +104,7 @@ export class Consumer implements AsyncIterable<Message> {
       group,
       topics,
       onAssigned: (assignment, member) => this.take(assignment, member),
-      onExpelled: () => this.loseAll(),
+      onExpelled: () => this.endAll(),
       onSure: () => this.wakeUp(),
       onFailed: (error) => this.fail(error),
     });
@@ -116,20 +112,20 @@ export class Consumer implements AsyncIterable<Message> {
 
   /** The partitions it consumes at the moment, by topic and number. */
   get assigned(): readonly TopicPartition[] {
-    return placesOf(this.partitions.values());
+    return placesOf(this.held);
   }
 
   /** Those of them that are paused. */
   get paused(): readonly TopicPartition[] {
-    return placesOf([...this.partitions.values()].filter(({ isPaused }) => isPaused));
+    return placesOf(this.held.filter(({ isPaused }) => isPaused));
   }
 
   /** Why it has no partitions, or waits for those of others, for people; null: it has some. */
   get waiting(): string | null {
-    const { others: { awaited }, membership: { current }, group } = this;
+    const { others: { awaited }, membership: { assignment }, group } = this;
     if (awaited !== null || this.partitions.size > 0) return awaited;
-    if (current === null) return `the coordinator has not let it into group ${group} yet`;
-    return current.pending === 0
+    if (assignment === null) return `the coordinator has not let it into group ${group} yet`;
+    return assignment.pending === 0
       ? `other members of group ${group} have all partitions`
       : `other members of group ${group} have its partitions until they release them or are dead`;
   }
@@ -241,8 +237,7 @@ export class Consumer implements AsyncIterable<Message> {
     }
     const { lost } = this;
     this.lost = null;
-    const partitions = [...this.partitions.values()].filter(({ uncommitted }) => uncommitted);
-    return { partitions, lost };
+    return { partitions: this.held.filter(({ uncommitted }) => uncommitted), lost };
   }
 
   /**
@@ -260,22 +255,22 @@ export class Consumer implements AsyncIterable<Message> {
     this.wakeUp();
     try {
       if (!failed) this.settleInHand();
-      await this.listeners.revokedAtLast(this.heldPlaces());
+      await this.listeners.revokedAtLast(placesOf(this.held.filter(({ isRevoked }) => !isRevoked)));
       if (this.settings.autoCommit) await this.commitDone();
     } finally {
       const departs = leave ?? this.settings.instanceId === null;
       if (!departs) await this.giveUpMoving();
       await this.membership.leave(departs);
-      for (const partition of [...this.partitions.values()]) partition.end();
+      this.endAll();
       this.stopped.abort();
     }
   }
 
   /** What was on its way to another member does not wait for this one's session to end. */
   private async giveUpMoving(): Promise<void> {
-    const moving = [...this.partitions.values()].filter(({ isRevoked }) => isRevoked);
+    const moving = this.held.filter(({ isRevoked }) => isRevoked);
     for (const partition of moving) partition.end();
-    await this.membership.releaseAll(moving);
+    await this.membership.release(moving);
   }
 
   /** The next messages of one partition, at most `count`; settles those before. */
@@ -298,8 +293,7 @@ export class Consumer implements AsyncIterable<Message> {
       if (records.length === 0) continue;
       this.inHand = partition;
       this.idleSinceMs = this.access.clock.monotonicMs();
-      const { topic, partition: number } = partition;
-      return { topic, partition: number, records };
+      return { topic: partition.topic, partition: partition.partition, records };
     }
   }
 
@@ -314,49 +308,40 @@ export class Consumer implements AsyncIterable<Message> {
     if (this.settings.doneBy === "next") this.inHand?.settle();
   }
 
-  /** Joins the group, the first time. */
+  /** Joins the group and starts automatic commits, the first time. */
   private start(): void {
     if (this.started || this.stopping !== null) return;
     this.started = true;
     this.idleSinceMs = this.access.clock.monotonicMs();
     this.membership.start();
-    if (this.settings.autoCommit) this.startAutoCommit();
+    if (!this.settings.autoCommit) return;
+    this.timer = every(this.access.clock, this.settings.autoCommitMs, () => {
+      // What fails is tried again, or the partition is lost and its next owner delivers it again.
+      for (const partition of this.partitions.values()) partition.commit().catch(() => {});
+    });
   }
 
   /** Whether it has an end and has come there in everything that is its own. */
   private isFinished(): boolean {
-    const { current } = this.membership;
-    if (!this.hasEnd || current === null || current.pending > 0) return false;
+    const { assignment } = this.membership;
+    if (!this.hasEnd || assignment === null || assignment.pending > 0) return false;
     // Until the coordinator has taken a release, the partition may be meant for this member again.
-    if (current.partitions.some((grant) => this.membership.hasReleased(grant))) return false;
+    if (assignment.partitions.some((grant) => this.membership.hasReleased(grant))) return false;
     // One that is to go may return, where its next owner leaves first. What is handed out of it is
     // committed meanwhile; only the program itself can do that without `autoCommit`.
-    return [...this.partitions.values()].every((partition) =>
+    return this.held.every((partition) =>
       partition.atEnd ||
       (partition.isRevoked && partition.uncommitted && !this.settings.autoCommit)
     );
   }
 
-  /** Commits what is done at an interval. */
-  private startAutoCommit(): void {
-    this.timer = every(this.access.clock, this.settings.autoCommitMs, () => {
-      for (const partition of this.partitions.values()) this.commitQuietly(partition);
-    });
-  }
-
-  /** What fails is tried again, or the partition is lost and its next owner delivers it again. */
-  private commitQuietly(partition: ConsumedPartition): void {
-    partition.commit().catch(() => {});
-  }
-
   /** Commits what is done in all partitions; rejects with the first failure. */
   private async commitDone(): Promise<void> {
-    const work = [...this.partitions.values()].map((partition) => partition.commit());
-    const results = await Promise.allSettled(work);
-    const failed = results.find(({ status }) => status === "rejected");
+    const results = await Promise.allSettled(this.held.map((partition) => partition.commit()));
+    const failed = results.find((result) => result.status === "rejected");
     if (failed === undefined) return;
     this.lost = null;
-    throw toTrilogError((failed as PromiseRejectedResult).reason);
+    throw toTrilogError(failed.reason);
   }
 
   /** Makes what is consumed what the coordinator granted. */
@@ -364,7 +349,7 @@ export class Consumer implements AsyncIterable<Message> {
     if (this.stopping !== null) return;
     this.member = member;
     const granted = new Map(assignment.partitions.map((grant) => [grant.groupId, grant]));
-    for (const partition of [...this.partitions.values()]) {
+    for (const partition of this.held) {
       if (granted.get(partition.groupId)?.generation !== partition.generation) partition.end();
     }
     const added: ConsumedPartition[] = [];
@@ -374,7 +359,7 @@ export class Consumer implements AsyncIterable<Message> {
       if (known !== undefined && grant.revoked && !known.isRevoked) revoked.push(known);
       else if (known !== undefined) known.setRevoked(grant.revoked);
       else if (this.membership.hasReleased(grant)) continue;
-      else if (grant.revoked) this.membership.release(grant);
+      else if (grant.revoked) void this.membership.release([grant]);
       else added.push(this.consumed(grant));
     }
     const heard = this.listeners.revoked(placesOf(revoked));
@@ -386,13 +371,12 @@ export class Consumer implements AsyncIterable<Message> {
   }
 
   /** A partition that is new here. */
-  private consumed(grant: GroupAssignment["partitions"][number]): ConsumedPartition {
+  private consumed(grant: AssignedPartition): ConsumedPartition {
     const partition = new ConsumedPartition(this.access, grant, {
       ...this.settings,
       group: this.group,
       member: this.member,
       signal: this.stopped.signal,
-    }, {
       onNews: (partition) => {
         if (partition.hasMessages) this.ready.add(partition);
         else this.ready.delete(partition);
@@ -418,15 +402,15 @@ export class Consumer implements AsyncIterable<Message> {
       );
     }
     if (this.stopping === null) {
-      this.membership.release(partition);
+      void this.membership.release([partition]);
       if (!partition.isRevoked) this.listeners.lost(partition);
     }
     this.wakeUp();
   }
 
-  /** This member was expelled. */
-  private loseAll(): void {
-    for (const partition of [...this.partitions.values()]) partition.end();
+  /** Consumes no partition any more. */
+  private endAll(): void {
+    for (const partition of this.held) partition.end();
   }
 
   /** The iteration is over. */
@@ -443,16 +427,14 @@ export class Consumer implements AsyncIterable<Message> {
     this.wakeUp();
   }
 
-  /** Places of what is not on its way to another member already. */
-  private heldPlaces(): readonly TopicPartition[] {
-    return placesOf([...this.partitions.values()].filter(({ isRevoked }) => !isRevoked));
+  /** A copy of the assigned partitions: one that ends leaves the map. */
+  private get held(): ConsumedPartition[] {
+    return [...this.partitions.values()];
   }
 
   /** The assigned partition at this place. */
   private at(topic: string, partition: number): ConsumedPartition | undefined {
-    return [...this.partitions.values()].find((one) =>
-      one.topic === topic && one.partition === partition
-    );
+    return this.held.find((one) => one.topic === topic && one.partition === partition);
   }
 
   /** The assigned partitions at these places. */
@@ -461,10 +443,7 @@ export class Consumer implements AsyncIterable<Message> {
       const found = this.at(topic, partition);
       if (found !== undefined) return found;
       const state = "it is not assigned to this consumer";
-      throw new TrilogError(
-        "invalid_argument",
-        `Cannot ${act} ${topic}/${partition}: ${state}`,
-      );
+      throw new TrilogError("invalid_argument", `Cannot ${act} ${topic}/${partition}: ${state}`);
     });
   }
 
@@ -483,13 +462,6 @@ export class Consumer implements AsyncIterable<Message> {
 }
 
 /** By topic and number. */
-function placesOf(partitions: Iterable<TopicPartition>): readonly TopicPartition[] {
-  return [...partitions].map(({ topic, partition }) => ({ topic, partition }))
-    .sort((left, right) =>
-      left.topic === right.topic
-        ? left.partition - right.partition
-        : left.topic < right.topic
-        ? -1
-        : 1
-    );
+function placesOf(partitions: readonly TopicPartition[]): readonly TopicPartition[] {
+  return partitions.map(({ topic, partition }) => ({ topic, partition })).sort(byPlace);
 }

@@ -117,25 +117,20 @@ export type ConsumerSettings =
   >
   & { readonly instanceId: string | null };
 
-const COMMIT_MS = 1_000;
-const SESSION_MS = 10_000;
-const REVOKE_MS = 5_000;
-const MAX_BYTES = 256 * 1024;
-
 /** Throws `invalid_argument` for what cannot be used. */
 export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
   const { instanceId } = options;
-  const sessionTimeoutMs = options.sessionTimeoutMs ?? SESSION_MS;
+  const sessionTimeoutMs = options.sessionTimeoutMs ?? 10_000;
   return {
     from: choiceOption("from", options.from ?? "earliest", ["earliest", "latest"]),
     onBehind: behindOption(options),
     doneBy: choiceOption("doneBy", options.doneBy ?? "next", ["next", "settle"]),
     autoCommit: options.autoCommit ?? true,
-    autoCommitMs: durationOption("autoCommitMs", options.autoCommitMs ?? COMMIT_MS, 1),
+    autoCommitMs: durationOption("autoCommitMs", options.autoCommitMs ?? 1_000, 1),
     strategy: choiceOption("strategy", options.strategy ?? "round_robin", ["round_robin", "range"]),
     sessionTimeoutMs: wholeOption("sessionTimeoutMs", sessionTimeoutMs, limits.shortestSessionMs),
-    revokeMs: durationOption("revokeMs", options.revokeMs ?? REVOKE_MS, 0),
-    maxBytes: wholeOption("maxBytes", options.maxBytes ?? MAX_BYTES, 1),
+    revokeMs: durationOption("revokeMs", options.revokeMs ?? 5_000, 0),
+    maxBytes: wholeOption("maxBytes", options.maxBytes ?? 256 * 1024, 1),
     patienceMs: numberOption("patienceMs", options.patienceMs ?? Infinity, 0),
     name: labelOption("name", options.name ?? ""),
     instanceId: instanceId === undefined ? null : nameOption("instanceId", instanceId),

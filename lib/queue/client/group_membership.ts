@@ -60,9 +60,7 @@ export interface GroupAccess {
   newRequestId(): string;
 }
 
-type Setting = "strategy" | "sessionTimeoutMs" | "name" | "instanceId" | "patienceMs";
-
-export interface MembershipOptions extends Pick<ConsumerSettings, Setting> {
+export interface MembershipOptions extends ConsumerSettings {
   readonly group: string;
   readonly topics: readonly string[];
   /** A newer assignment of the member of that name: called in order of generation. */
@@ -88,7 +86,8 @@ export class GroupMembership {
   private joining: string | null = null;
   /** Whether it was a member before. */
   private returning = false;
-  private assignment: GroupAssignment | null = null;
+  /** The newest one; null before the first. */
+  assignment: GroupAssignment | null = null;
   private readonly released = new Map<string, GrantedPartition>();
   private readonly heartbeatMs: number;
   private readonly backoff: Backoff;
@@ -103,18 +102,10 @@ export class GroupMembership {
   private doubtMs = -Infinity;
   private timer: Timer | null = null;
 
-  constructor(
-    private readonly access: GroupAccess,
-    private readonly options: MembershipOptions,
-  ) {
+  constructor(private readonly access: GroupAccess, private readonly options: MembershipOptions) {
     this.heartbeatMs = Math.floor(options.sessionTimeoutMs / HEARTBEATS_IN_SESSION);
     this.backoff = new Backoff(access.random, PAUSES);
     this.heardMs = this.awakeMs = access.clock.monotonicMs();
-  }
-
-  /** The newest assignment; null before the first. */
-  get current(): GroupAssignment | null {
-    return this.assignment;
   }
 
   start(): void {
@@ -132,13 +123,8 @@ export class GroupMembership {
     return this.doubtMs === -Infinity;
   }
 
-  /** Reports to the coordinator that a partition is not consumed here any more. */
-  release(partition: GrantedPartition): void {
-    void this.releaseAll([partition]);
-  }
-
-  /** The same for some; resolves when the coordinator has answered, or could not be asked. */
-  async releaseAll(partitions: readonly GrantedPartition[]): Promise<void> {
+  /** Reports partitions as given up; resolves when the coordinator has answered, or is unreachable. */
+  async release(partitions: readonly GrantedPartition[]): Promise<void> {
     for (const { groupId, generation } of partitions) {
       this.released.set(groupId, { groupId, generation });
     }
@@ -208,23 +194,14 @@ export class GroupMembership {
 
   private async heartbeat(member: string, maxWaitMs: number): Promise<void> {
     const { group, instanceId: instance } = this.options;
-    const request = {
-      group,
-      member,
-      instance,
-      generation: this.assignment?.generation ?? 0,
-      released: [...this.released.values()],
-      maxWaitMs,
-    };
+    const { clock, groups } = this.access;
+    const generation = this.assignment?.generation ?? 0;
+    const released = [...this.released.values()];
+    const request = { group, member, instance, generation, released, maxWaitMs };
     // A coordinator that is asked to wait is given that time again to answer.
     const attemptMs = 2 * this.heartbeatMs;
-    const askedMs = this.access.clock.monotonicMs();
-    const answer = await this.access.groups.request(
-      groupHeartbeatMethod,
-      request,
-      attemptMs,
-      attemptMs,
-    );
+    const askedMs = clock.monotonicMs();
+    const answer = await groups.request(groupHeartbeatMethod, request, attemptMs, attemptMs);
     if (member !== this.member) return;
     this.take(answer, member);
     if (askedMs >= this.doubtMs) this.endDoubt();

@@ -18,6 +18,7 @@ import {
 
 /** Time for one request, in milliseconds. */
 const REQUEST_MS = 5_000;
+const BOUNDS = { deadlineMs: REQUEST_MS };
 /** The same for a reset: it may be the first use of groups, for which their homes are made. */
 const RESET_MS = 20_000;
 /** Member name that claims partitions for a reset; members have names of another form. */
@@ -52,15 +53,10 @@ export async function groupPositions(
   const places = topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partition }) => ({ topic: name, partition }))
   );
+  const of = { group: group.name, born: group.born };
   return await Promise.all(places.map(async ({ topic, partition }) => {
-    const request = { group: group.name, born: group.born };
-    const { offset, startOffset, endOffset, lag } = await client.partitionRequest(
-      topic,
-      partition,
-      committedOffsetMethod,
-      request,
-      { deadlineMs: REQUEST_MS },
-    );
+    const kept = await client.partitionRequest(topic, partition, committedOffsetMethod, of, BOUNDS);
+    const { offset, startOffset, endOffset, lag } = kept;
     const at = owned.find((one) => one.topic === topic && one.partition === partition);
     const { owner, target } = at ?? { owner: null, target: null };
     const bounds = { start: startOffset, end: endOffset };
@@ -79,16 +75,9 @@ export async function lossesFrom(
   partition: number,
   offset: number,
 ): Promise<readonly LostRange[]> {
-  const bounds = { deadlineMs: REQUEST_MS };
   try {
-    const { ranges } = await client.partitionRequest(
-      topic,
-      partition,
-      lostOffsetsMethod,
-      {},
-      bounds,
-    );
-    return lossesAhead(ranges, offset);
+    const lost = await client.partitionRequest(topic, partition, lostOffsetsMethod, {}, BOUNDS);
+    return lossesAhead(lost.ranges, offset);
   } catch (thrown) {
     // Brokers of the first releases do not say.
     if (toTrilogError(thrown).code !== "unsupported_version") throw thrown;
@@ -109,6 +98,11 @@ export type LogPosition =
 /** `moved`: so many offsets on from where the group is, or back, as far as the partition goes. */
 export type ResetTarget = LogPosition | { readonly kind: "moved"; readonly by: number };
 
+export interface PartitionOffset {
+  readonly partition: number;
+  readonly offset: number;
+}
+
 export interface ResetOptions {
   /** The only partition to reset; null: all of them. */
   readonly partition?: number | null;
@@ -127,8 +121,12 @@ export async function resetGroup(
   topic: string,
   to: ResetTarget,
   { partition: only = null, managers = client.managers }: ResetOptions = {},
-): Promise<{ readonly partition: number; readonly offset: number }[]> {
-  const present = () => committedIn(client, group, topic, managers);
+): Promise<PartitionOffset[]> {
+  const present = async () => {
+    const description = await managers.request(describeGroupMethod, { group }, REQUEST_MS);
+    const own = (await groupPositions(client, description)).filter((one) => one.topic === topic);
+    return new Map(own.map(({ partition, committed, start }) => [partition, committed ?? start]));
+  };
   const targets = await resetTargets(client, topic, only, to, present);
   await setPositions(client, group, topic, targets, managers);
   return targets;
@@ -141,7 +139,7 @@ export async function resetTargets(
   only: number | null,
   to: ResetTarget,
   where: () => Promise<ReadonlyMap<number, number>>,
-): Promise<{ readonly partition: number; readonly offset: number }[]> {
+): Promise<PartitionOffset[]> {
   await client.refresh();
   if (only !== null) await client.route(topic, only);
   const { partitions } = await client.topic(topic);
@@ -153,21 +151,6 @@ export async function resetTargets(
   })));
 }
 
-/** What a group has committed in a topic, by partition. */
-async function committedIn(
-  client: Client,
-  group: string,
-  topic: string,
-  managers: Pick<Managers, "request">,
-): Promise<ReadonlyMap<number, number>> {
-  const description = await managers.request(describeGroupMethod, { group }, REQUEST_MS);
-  const positions = await groupPositions(client, description);
-  return new Map(
-    positions.filter((one) => one.topic === topic)
-      .map(({ partition, committed, start }) => [partition, committed ?? start]),
-  );
-}
-
 /**
  * Has a group without members go on at these offsets of a topic's partitions. Rejects with
  * `group_not_empty`, or with `fenced` where a member joined meanwhile and came first.
@@ -176,7 +159,7 @@ export async function setPositions(
   client: Client,
   group: string,
   topic: string,
-  targets: readonly { readonly partition: number; readonly offset: number }[],
+  targets: readonly PartitionOffset[],
   managers: Pick<Managers, "request"> = client.managers,
 ): Promise<void> {
   const { generation, born } = await managers.request(
@@ -185,16 +168,11 @@ export async function setPositions(
     RESET_MS,
   );
   const claimant = { group, generation, member: RESETTER };
+  const claim = { ...claimant, born };
+  const bounds = { deadlineMs: RESET_MS };
   await Promise.all(targets.map(async ({ partition, offset }) => {
-    const claim = { ...claimant, born };
-    await client.partitionRequest(topic, partition, claimMethod, claim, {
-      deadlineMs: RESET_MS,
-      group,
-    });
-    const request = { ...claimant, offset };
-    await client.partitionRequest(topic, partition, commitMethod, request, {
-      deadlineMs: RESET_MS,
-    });
+    await client.partitionRequest(topic, partition, claimMethod, claim, { ...bounds, group });
+    await client.partitionRequest(topic, partition, commitMethod, { ...claimant, offset }, bounds);
   }));
 }
 

@@ -112,8 +112,17 @@ export async function askHomes<Request, Answer>(
   bounds: RequestBounds,
   asker: Asker | null,
 ): Promise<Answer> {
-  const ask = (part: Request, home: number) => askOne(access, home, method, part, bounds, asker);
-  const division = divisions.get(method.name) as Division<Request, Answer> | undefined;
+  const { name, isRead } = method;
+  const ask = async (part: Request, home: number) => {
+    const { maxWaitMs = 0 } = part as { readonly maxWaitMs?: number };
+    const passed = { method: name, request: method.request.encode(part), asker, maxWaitMs };
+    const passing = isRead ? { ...groupRequestMethod, isRead } : groupRequestMethod;
+    const found = asker === null
+      ? access.partitionRequest(HOMES_TOPIC, home, passing, passed, bounds)
+      : askHome(access, home, passing, passed, bounds);
+    return method.answer.decode(await found, name);
+  };
+  const division = divisions.get(name) as Division<Request, Answer> | undefined;
   if (division === undefined) {
     return await ask(request, homeOf((request as { readonly group: string }).group));
   }
@@ -122,26 +131,4 @@ export async function askHomes<Request, Answer>(
     return part === null ? [] : [ask(part, home)];
   }).flat();
   return division.whole(await Promise.all(answers), request);
-}
-
-async function askOne<Request, Answer>(
-  access: HomesAccess,
-  home: number,
-  { name, request: codec, answer, isRead }: Method<Request, Answer>,
-  request: Request,
-  bounds: RequestBounds,
-  asker: Asker | null,
-): Promise<Answer> {
-  const held = request as { readonly maxWaitMs?: number };
-  const passed = {
-    method: name,
-    request: codec.encode(request),
-    asker,
-    maxWaitMs: held.maxWaitMs ?? 0,
-  };
-  const method = isRead ? { ...groupRequestMethod, isRead } : groupRequestMethod;
-  const found = asker === null
-    ? access.partitionRequest(HOMES_TOPIC, home, method, passed, bounds)
-    : askHome(access, home, method, passed, bounds);
-  return answer.decode(await found, name);
 }

@@ -58,13 +58,10 @@ export class GroupWatch {
   }
 
   private async look(own: string, sinceMs: number): Promise<MemberDescription | "news" | null> {
-    const askedMs = this.access.clock.monotonicMs();
+    const { clock, groups } = this.access;
     const { group, has } = this.options;
-    const description = await this.access.groups.request(
-      describeGroupMethod,
-      { group },
-      REQUEST_MS,
-    );
+    const askedMs = clock.monotonicMs();
+    const description = await groups.request(describeGroupMethod, { group }, REQUEST_MS);
     const isNews = description.partitions.some(({ topic, partition, target }) =>
       target === own && !has(topic, partition)
     );

@@ -39,11 +39,9 @@ export class HomeRequests {
     private readonly access: Pick<PartitionRequests, "partitionRequest">,
   ) {
     const portion = { most: MOST_ASKS, sizeOf: () => 1 };
-    this.asks = Array.from(
-      { length: HOMES },
-      (_, home) =>
-        new Gatherer<Ask, Answered>({ clock, portion, run: (asks) => this.send(home, asks) }),
-    );
+    const gathererOf = (home: number) =>
+      new Gatherer<Ask, Answered>({ clock, portion, run: (asks) => this.send(home, asks) });
+    this.asks = Array.from({ length: HOMES }, (_, home) => gathererOf(home));
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import { textOf } from "../../base/bytes.ts";
 import type { RecordHeader } from "../batch/batch_writer.ts";
+import type { Message } from "./message.ts";
 import { durationOption } from "./options.ts";
 
 /** When a job is tried again. */
@@ -10,24 +11,13 @@ export interface PauseOptions {
   readonly in?: number;
 }
 
-// The library's declarations are made of these types, which therefore are written out.
-
-/** What becomes of a job. */
+/** What becomes of a job; written out, since the package's declarations name nothing of the protocol. */
 type JobOutcome = "done" | "retry" | "release" | "reject";
 
 /** A job as its group hands it out. */
-interface HandedOut {
-  readonly topic: string;
-  readonly partition: number;
-  readonly offset: number;
-  readonly timestampMs: number;
-  readonly key: Uint8Array | null;
-  readonly value: Uint8Array | null;
-  readonly headers: readonly RecordHeader[];
-  readonly attempt: number;
-}
+type HandedOut = Omit<Message, "compression"> & { readonly attempt: number };
 
-/** A message to work on. Without a word about it, it is done when the next one is asked for. */
+/** A message to work on. Without another outcome it is done when the next one is asked for. */
 export class Job {
   /** Name of its topic. */
   readonly topic: string;
@@ -67,7 +57,7 @@ export class Job {
     return this.value === null ? "" : textOf(this.value);
   }
 
-  /** The work is done; resolves when that is durable. Of several words the first counts. */
+  /** The work is done; resolves when that is durable. Of several outcomes the first counts. */
   done(): Promise<void> {
     return this.end("done", {});
   }

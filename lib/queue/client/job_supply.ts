@@ -1,14 +1,13 @@
 /**
- * A worker's side of its group's home: fetches jobs ahead, says what became of them, and keeps their
+ * A worker's side of its group's home: fetches jobs ahead, reports their outcomes, and renews their
  * leases while they are worked on.
  */
 
-import type { Clock, Timer } from "../../base/clock.ts";
+import { type Clock, sleep, type Timer } from "../../base/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
 import {
   type Delivery,
-  HOMES_TOPIC,
   openHomesMethod,
   type Outcome,
   type WantedSettings,
@@ -18,7 +17,7 @@ import {
   type WorkRequest,
   type WorkResult,
 } from "../protocol/mod.ts";
-import { homeOf } from "./homes.ts";
+import { askHomeOf, isWithoutHomes } from "./homes.ts";
 import { Job } from "./job.ts";
 import { labelOption, nameOption, wholeOption } from "./options.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
@@ -39,8 +38,8 @@ interface Fetched {
   readonly sinceMs: number;
 }
 
-/** Jobs of all partitions, from the first message on. */
-const EVERYWHERE = { places: null, fromEnd: false } as const;
+/** A request that asks for no jobs. */
+const NO_JOBS = { turn: 0, room: 0, maxWaitMs: 0 };
 /** How long the leader may hold back a request for jobs. */
 const LONG_WAIT_MS = 10_000;
 /** Less for the first one, whose answer tells that the group is there. */
@@ -100,14 +99,13 @@ export class JobSupply {
     this.id = access.newRequestId();
     this.prefetch = wholeOption("prefetch", options.prefetch ?? 1_000, 1);
     if (options.deadLetters) nameOption("deadLetters", options.deadLetters);
+    const given = (name: "retries" | "backoffMs" | "longestBackoffMs" | "leaseMs", least: number) =>
+      options[name] === undefined ? null : wholeOption(name, options[name], least);
     this.settings = {
-      retries: given(options.retries, (value) => wholeOption("retries", value, 0)),
-      backoffMs: given(options.backoffMs, (value) => wholeOption("backoffMs", value, 0)),
-      longestBackoffMs: given(
-        options.longestBackoffMs,
-        (value) => wholeOption("longestBackoffMs", value, 0),
-      ),
-      leaseMs: given(options.leaseMs, (value) => wholeOption("leaseMs", value, 1_000)),
+      retries: given("retries", 0),
+      backoffMs: given("backoffMs", 0),
+      longestBackoffMs: given("longestBackoffMs", 0),
+      leaseMs: given("leaseMs", 1_000),
       deadLetters: options.deadLetters ?? null,
       ordered: options.ordered ?? null,
       begins: null,
@@ -121,7 +119,7 @@ export class JobSupply {
     return jobs.map((job) => new Job(job, (outcome, pauseMs) => this.say(job, outcome, pauseMs)));
   }
 
-  /** Hands out nothing more, says what is to be said, and gives back what was not begun. */
+  /** Hands out nothing more, reports pending outcomes, and gives back what was not begun. */
   async stop(): Promise<void> {
     this.isStopped = true;
     for (const { resolve } of this.takers.splice(0)) resolve([]);
@@ -130,20 +128,19 @@ export class JobSupply {
     await this.leave();
   }
 
-  /** Not before the last word: jobs that were begun keep their leases. */
+  /** Not before the last outcome: jobs that were begun keep their leases. */
   private async leave(): Promise<void> {
     if (this.held.size > 0) return;
     this.looks?.cancel();
     // Else the group would count it until its lease is over.
-    const nothing = { turn: 0, room: 0, results: [], maxWaitMs: 0 };
-    if (this.isConnected) await (this.leaving ??= this.ask(nothing, [], [], LEAVING_MS));
+    if (this.isConnected) await (this.leaving ??= this.ask(NO_JOBS, [], [], LEAVING_MS));
   }
 
-  /** Resolves when nothing is left to say, or no leader was found. */
+  /** Resolves when all outcomes are reported, or no leader was found. */
   private async flushed(): Promise<void> {
     const endMs = this.clock.monotonicMs() + PATIENCE_MS;
     while ((this.said.length > 0 || this.saying) && this.clock.monotonicMs() < endMs) {
-      await new Promise<void>((resolve) => this.clock.after(5, resolve));
+      await sleep(this.clock, 5);
     }
   }
 
@@ -199,10 +196,10 @@ export class JobSupply {
     this.turn = this.isConnected ? this.turn + 1 : 1;
     const wanted = this.takers.reduce((sum, { most }) => sum + most, 0);
     const room = Math.min(this.prefetch, Math.max(this.window, wanted));
-    // Words about jobs go by themselves: this answer may be held back, and callers wait for theirs.
+    // Outcomes have their own requests: this answer may be held back, and callers wait for theirs.
     const maxWaitMs = this.isConnected ? LONG_WAIT_MS : FIRST_WAIT_MS;
-    const request = { turn: this.turn, room, results: [], maxWaitMs };
-    const answer = await this.ask(request, [], this.isUnsure ? this.deliveries() : null);
+    const request = { turn: this.turn, room, maxWaitMs };
+    const answer = await this.ask(request, [], this.isUnsure ? [...this.held.values()] : null);
     // Jobs may have left for this worker in an answer that never came.
     this.isUnsure = answer === null;
     if (answer === null) return;
@@ -228,7 +225,7 @@ export class JobSupply {
     });
   }
 
-  /** At the end of this turn; words that come while others are under way travel together. */
+  /** At the end of this turn; outcomes that come while others are under way travel together. */
   private saySoon(): void {
     if (this.saying) return;
     this.saying = true;
@@ -243,38 +240,25 @@ export class JobSupply {
 
   private async sayAll(): Promise<void> {
     const results = this.said.splice(0, MOST_RESULTS);
-    if (results.length > 0) await this.ask({ turn: 0, room: 0, results, maxWaitMs: 0 }, results);
+    if (results.length > 0) await this.ask(NO_JOBS, results);
   }
 
-  /** One request; null where none of its kind may follow. Words without an answer are said again. */
+  /** One request; null where none of its kind may follow. Unconfirmed outcomes are sent again. */
   private async ask(
-    request: Pick<WorkRequest, "turn" | "room" | "results" | "maxWaitMs">,
+    request: Pick<WorkRequest, "turn" | "room" | "maxWaitMs">,
     results: readonly Said[],
     held: WorkRequest["held"] = null,
     patienceMs: number = PATIENCE_MS,
   ): Promise<WorkAnswer | null> {
     const { group, name: client = "" } = this.options;
-    const { topics, settings, id: worker } = this;
+    const { access, topics, settings, id: worker } = this;
+    // Jobs of all partitions, from the first message on.
+    const wanted = { topics, places: null, fromEnd: false, settings, roomBytes: ROOM_BYTES };
+    const whole = { ...request, ...wanted, group, worker, client, results, held };
     const deadlineMs = request.maxWaitMs + patienceMs;
     if (held !== null) this.statedMs = this.clock.monotonicMs();
     try {
-      const answer = await this.access.partitionRequest(
-        HOMES_TOPIC,
-        homeOf(group),
-        workMethod,
-        {
-          ...request,
-          ...EVERYWHERE,
-          group,
-          worker,
-          client,
-          topics,
-          settings,
-          roomBytes: ROOM_BYTES,
-          held,
-        },
-        { deadlineMs },
-      );
+      const answer = await askHomeOf(access, group, workMethod, whole, deadlineMs);
       this.leaseMs = answer.leaseMs;
       this.isConnected = true;
       for (const said of results) {
@@ -289,13 +273,13 @@ export class JobSupply {
 
   private async failed(thrown: unknown, results: readonly Said[]): Promise<null> {
     const error = toTrilogError(thrown);
-    const isNew = error.code === "no_such_topic" && error.message.includes(HOMES_TOPIC);
+    const isNew = isWithoutHomes(error);
     const passes = isNew || error.retryable || error.code === "outcome_unknown" ||
       error.code === "unavailable";
     if (passes && !this.isStopped) {
       this.said.unshift(...results);
       if (isNew) await this.openHomes();
-      await new Promise<void>((resolve) => this.clock.after(100, resolve));
+      await sleep(this.clock, 100);
       return null;
     }
     for (const said of results) {
@@ -329,22 +313,10 @@ export class JobSupply {
     const nowMs = this.clock.monotonicMs();
     this.returnUnused(nowMs);
     if (this.held.size === 0 || nowMs - this.statedMs < this.leaseMs / 3) return;
-    void this.ask({ turn: 0, room: 0, results: [], maxWaitMs: 0 }, [], this.deliveries());
-  }
-
-  private deliveries(): Delivery[] {
-    return [...this.held.values()].map(({ lane, offset, delivery }) => ({
-      lane,
-      offset,
-      delivery,
-    }));
+    void this.ask(NO_JOBS, [], [...this.held.values()]);
   }
 }
 
 function keyOf({ lane, offset, delivery }: Delivery): string {
   return `${lane}/${offset}/${delivery}`;
-}
-
-function given<T>(value: T | undefined, check: (value: T) => T): T | null {
-  return value === undefined ? null : check(value);
 }

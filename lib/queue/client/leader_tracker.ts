@@ -34,8 +34,8 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set(["not_enough_brokers"]);
 const STAY: ReadonlySet<ErrorCode> = new Set(["overloaded", "disk_full"]);
 
 export class LeaderTracker {
-  private candidates: readonly string[];
-  private address: string;
+  /** Address to ask. A hint may name one that is not among the candidates. */
+  current: string;
   /** Position of the candidate that was asked last: the next one follows it. */
   private at = 0;
   private readonly electionPauses: Backoff;
@@ -49,7 +49,7 @@ export class LeaderTracker {
    * what the leader does, and pass on to it what only it can do.
    */
   constructor(
-    candidates: readonly string[],
+    public candidates: readonly string[],
     random: Random,
     private readonly anyServes: boolean = false,
     pauses: PauseRange = PAUSES,
@@ -57,41 +57,26 @@ export class LeaderTracker {
     assert(candidates.length > 0, "there is a candidate");
     this.electionPauses = new Backoff(random, { ...pauses, longestMs: ELECTION.longestMs });
     this.backoff = new Backoff(random, pauses);
-    this.candidates = candidates;
-    this.address = candidates[0];
-  }
-
-  /** Address to ask. A hint may name one that is not among the candidates. */
-  get current(): string {
-    return this.address;
+    this.current = candidates[0];
   }
 
   /** The candidate that would be asked after `current`; the same where there is no other. */
   get next(): string {
-    const place = this.candidates.indexOf(this.address);
+    const place = this.candidates.indexOf(this.current);
     return this.candidates[((place < 0 ? this.at : place) + 1) % this.candidates.length];
-  }
-
-  get all(): readonly string[] {
-    return this.candidates;
-  }
-
-  /** How many candidates there are. */
-  get size(): number {
-    return this.candidates.length;
   }
 
   /** The servers have changed; `leader` is their leader where that is news, else null. */
   update(candidates: readonly string[], leader: string | null): void {
     assert(candidates.length > 0, "there is a candidate");
     this.candidates = candidates;
-    if (leader !== null) this.address = leader;
-    else if (!candidates.includes(this.address)) this.address = candidates[0];
-    this.at = Math.max(0, candidates.indexOf(this.address));
+    if (leader !== null) this.current = leader;
+    else if (!candidates.includes(this.current)) this.current = candidates[0];
+    this.at = Math.max(0, candidates.indexOf(this.current));
   }
 
   succeeded(address: string): void {
-    this.address = address;
+    this.current = address;
     this.hintsInARow = 0;
     this.elections = 0;
     this.electionPauses.reset();
@@ -102,8 +87,8 @@ export class LeaderTracker {
   failed(address: string, error: TrilogError): Advice {
     if (!error.retryable || REFUSALS.has(error.code)) return { kind: "give_up" };
     // Of many requests under way, the first failure moves the choice; the others just follow.
-    if (address !== this.address) return { kind: "retry", delayMs: 0, refresh: false };
-    this.address = this.successor(address, error);
+    if (address !== this.current) return { kind: "retry", delayMs: 0, refresh: false };
+    this.current = this.successor(address, error);
     const hinted = error.leader !== undefined && error.leader !== address;
     this.hintsInARow = hinted ? this.hintsInARow + 1 : 0;
     const quick = hinted && this.hintsInARow <= QUICK_HINTS;

@@ -69,11 +69,10 @@ export class LeaderWatch {
       this.lookLater();
       call.then((answer) => {
         const tookMs = this.clock.monotonicMs() - startMs;
-        if (tookMs >= heldMs) this.learn(tookMs - heldMs);
+        const countedMs = Math.min(tookMs - heldMs, LONGEST_USUAL_MS);
+        if (countedMs >= 0) this.usualMs += (countedMs - this.usualMs) * LATEST_WEIGHT;
         resolve(answer);
-      }, reject).finally(() => {
-        this.waiting.delete(waiting);
-      });
+      }, reject).finally(() => this.waiting.delete(waiting));
     });
   }
 
@@ -81,11 +80,6 @@ export class LeaderWatch {
     this.timer?.cancel();
     this.timer = null;
     this.waiting.clear();
-  }
-
-  private learn(tookMs: number): void {
-    const counted = Math.min(tookMs, LONGEST_USUAL_MS);
-    this.usualMs += (counted - this.usualMs) * LATEST_WEIGHT;
   }
 
   private lookLater(): void {
@@ -133,17 +127,11 @@ export class LeaderWatch {
   }
 
   private async ask(broker: string, suspects: readonly Waiting[]): Promise<void> {
-    const groups = [...new Map(suspects.map(({ route }) => [route.groupId, route])).values()]
-      .map(({ groupId, epoch }) => ({ groupId, epoch }));
+    const routes = new Map(suspects.map(({ route }) => [route.groupId, route]));
+    const request = { groups: [...routes.values()] };
     this.asked.add(broker);
     try {
-      const { leaders } = await askMethod(
-        this.caller,
-        broker,
-        leadersMethod,
-        { groups },
-        QUESTION_MS,
-      );
+      const { leaders } = await askMethod(this.caller, broker, leadersMethod, request, QUESTION_MS);
       const byGroup = new Map(leaders.map((leader) => [leader.groupId, leader]));
       for (const { route, fail } of suspects) {
         const known = byGroup.get(route.groupId);

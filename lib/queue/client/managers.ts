@@ -6,7 +6,7 @@ import type { Packable } from "../../base/msgpack.ts";
 import type { Random } from "../../base/prng.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { Failures, stateOf } from "../../base/failures.ts";
-import { gaveUp, refusal, Retry } from "../../base/retry.ts";
+import { gaveUp, refusal, resolvesWithin, Retry } from "../../base/retry.ts";
 import { LeaderTracker } from "./leader_tracker.ts";
 import { judgeFor, type ServerJudge } from "../protocol/calls.ts";
 import type { Method } from "../protocol/method.ts";
@@ -105,7 +105,7 @@ export class Managers {
         const advice = this.tracker.failed(address, error);
         if (advice.kind === "give_up") throw error;
         shortestMs = Math.min(shortestMs, advice.delayMs);
-        if (otherServers.size === this.tracker.size) {
+        if (otherServers.size === this.tracker.candidates.length) {
           const code = error.code === "unknown_method" ? "invalid_argument" : error.code;
           throw new TrilogError(code, error.message, { cause: error });
         }
@@ -144,7 +144,7 @@ export class Managers {
     const { current, next } = this.tracker;
     const first = ask(current, attemptMs);
     if (!hedged || next === current || attemptMs <= HEDGE_MS) return [await first];
-    if (await this.settlesWithin(first, HEDGE_MS)) return [await first];
+    if (await resolvesWithin(this.clock, HEDGE_MS, first)) return [await first];
     const second = ask(next, attemptMs - HEDGE_MS);
     const quicker = await Promise.race([first, second]);
     const decided = "answer" in quicker || !quicker.error.retryable ||
@@ -157,25 +157,12 @@ export class Managers {
     aborted.abort();
     return outcomes;
   }
-
-  private settlesWithin(work: Promise<unknown>, forMs: number): Promise<boolean> {
-    return new Promise((resolve) => {
-      const timer = this.clock.after(forMs, () => resolve(false));
-      void work.then(() => {
-        timer.cancel();
-        resolve(true);
-      });
-    });
-  }
 }
 
 /** The outcome of a call that another manager's answer made superfluous. */
 function late(address: string, name: string): Outcome {
-  const error = new TrilogError(
-    "deadline_exceeded",
-    `Cannot call ${name} at ${address}: no answer`,
-  );
-  return { address, error };
+  const message = `Cannot call ${name} at ${address}: no answer`;
+  return { address, error: new TrilogError("deadline_exceeded", message) };
 }
 
 /** A server of another cluster may have taken one server's address: the others are still right. */

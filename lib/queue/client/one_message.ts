@@ -39,13 +39,8 @@ export async function sendOneMessage(
     baseSequence: 0,
   });
   const request = { batch, acks: "quorum" as const };
-  const { baseOffset } = await client.partitionRequest(
-    topic,
-    partition,
-    produceMethod,
-    request,
-    { deadlineMs, pin },
-  );
-  assert(baseOffset !== null, "a quorum's acknowledgement has an offset");
-  return { partition, offset: baseOffset };
+  const bounds = { deadlineMs, pin };
+  const answer = await client.partitionRequest(topic, partition, produceMethod, request, bounds);
+  assert(answer.baseOffset !== null, "a quorum's acknowledgement has an offset");
+  return { partition, offset: answer.baseOffset };
 }

@@ -25,11 +25,7 @@ export function durationOption(name: string, value: number, least: number): numb
 }
 
 /** `value` where it is one of `choices`; throws `invalid_argument` where it is not. */
-export function choiceOption<T extends string>(
-  name: string,
-  value: T,
-  choices: readonly T[],
-): T {
+export function choiceOption<T extends string>(name: string, value: T, choices: readonly T[]): T {
   if (choices.includes(value)) return value;
   throw invalidOption(name, value, `one of ${choices.join(", ")}`);
 }

@@ -14,6 +14,7 @@ import type { Timer } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { stateOf } from "../../base/failures.ts";
 import { limits } from "../../base/limits.ts";
+import { oncePerTurn } from "../../base/periodic.ts";
 import type { Random } from "../../base/prng.ts";
 import { gaveUp } from "../../base/retry.ts";
 import { renumberBatch } from "../batch/batch_header.ts";
@@ -35,7 +36,7 @@ interface Batch {
   /** Position in the order of this accumulator. */
   readonly ordinal: number;
   readonly bytes: Uint8Array;
-  readonly count: number;
+  /** One for each message. */
   readonly callbacks: readonly DeliveryCallback[];
   readonly bufferedBytes: number;
   /** Monotonic time at which it fails if it is not acknowledged. */
@@ -105,7 +106,7 @@ export class PartitionAccumulator {
   /** The partition has forgotten the producer id, and no batch before the refused one is open. */
   private identityForgotten = false;
   private lingerTimer: Timer | null = null;
-  private turnScheduled = false;
+  private readonly sendAfterTurn: () => void;
   private readonly sendBatch = () => {
     this.closeBatch();
     this.sendMore();
@@ -122,6 +123,7 @@ export class PartitionAccumulator {
     private readonly pacing: Pacing,
   ) {
     this.producerId = newProducerId(client.random);
+    this.sendAfterTurn = oncePerTurn(client.clock, () => this.sendWhatIsDue());
   }
 
   /**
@@ -132,9 +134,7 @@ export class PartitionAccumulator {
     const apartMs = Math.abs((takenAtMs ?? this.openedAtMs) - this.takenAtMs);
     const fits = this.builder?.hasRoomFor(message.sizeBytes) &&
       apartMs <= this.settings.deliveryMs * SHARED_PART;
-    if (this.builder !== null && !fits) {
-      this.sendBatch();
-    }
+    if (this.builder !== null && !fits) this.sendBatch();
     // All that the batch gives back when it is settled, its header included.
     const before = this.builder?.sizeBytes ?? 0;
     const builder = this.builder ?? this.openBatch();
@@ -144,9 +144,8 @@ export class PartitionAccumulator {
     this.builder = builder;
     this.callbacks.push(delivered);
     this.events.buffered(builder.sizeBytes - before);
-    if (builder.sizeBytes >= this.fullBytes) {
-      this.sendBatch();
-    } else if (!this.turnScheduled && this.callbacks.length === 1) this.sendAfterTurn();
+    if (builder.sizeBytes >= this.fullBytes) this.sendBatch();
+    else if (this.callbacks.length === 1) this.sendAfterTurn();
   }
 
   /** Sends everything now; resolves when all that was added before is settled. */
@@ -170,15 +169,6 @@ export class PartitionAccumulator {
   private get fullBytes(): number {
     const { batchBytes } = this.settings;
     return this.queue.length < limits.producerInflight ? batchBytes : batchBytes * GROWN_TIMES;
-  }
-
-  /** See {@link sendWhatIsDue}. */
-  private sendAfterTurn(): void {
-    this.turnScheduled = true;
-    this.client.clock.nextTurn(() => {
-      this.turnScheduled = false;
-      this.sendWhatIsDue();
-    });
   }
 
   /**
@@ -219,26 +209,20 @@ export class PartitionAccumulator {
     assert(builder !== null, "there is a batch to close");
     const bufferedBytes = builder.sizeBytes;
     this.usualBytes = Math.ceil(bufferedBytes * ROOM);
-    const count = builder.count;
     const numbered = { producerId: this.producerId, baseSequence: this.nextSequence };
     const bytes = builder.finish({
       ...(this.isNumbered ? { producerEpoch: 0, ...numbered } : {}),
       compression: this.settings.compression,
     });
-    this.nextSequence = (this.nextSequence + count) % SEQUENCE_MODULUS;
-    const deadlineMs = this.takenAtMs + this.settings.deliveryMs;
-    const { callbacks } = this;
-    const ordinal = ++this.lastOrdinal;
-    const mayHaveHappened = false;
+    this.nextSequence = (this.nextSequence + builder.count) % SEQUENCE_MODULUS;
     this.queue.push({
-      firstSentMs: null,
-      ordinal,
+      ordinal: ++this.lastOrdinal,
       bytes,
-      count,
-      callbacks,
+      callbacks: this.callbacks,
       bufferedBytes,
-      deadlineMs,
-      mayHaveHappened,
+      deadlineMs: this.takenAtMs + this.settings.deliveryMs,
+      firstSentMs: null,
+      mayHaveHappened: false,
       answer: null,
       newSequence: null,
     });
@@ -348,7 +332,7 @@ export class PartitionAccumulator {
     for (let batch = this.queue[0]; batch?.answer; batch = this.queue[0]) {
       const { baseOffset } = batch.answer;
       this.remove(batch);
-      for (let at = 0; at < batch.count; at += 1) {
+      for (let at = 0; at < batch.callbacks.length; at += 1) {
         const offset = baseOffset === null ? UNKNOWN_OFFSET : baseOffset + at;
         this.report(batch.callbacks[at], null, { partition: this.partition, offset });
       }
@@ -414,7 +398,7 @@ export class PartitionAccumulator {
     this.nextSequence = 0;
     for (const batch of this.queue.filter(({ answer }) => answer === null)) {
       if (this.isNumbered) batch.newSequence = this.nextSequence;
-      this.nextSequence = (this.nextSequence + batch.count) % SEQUENCE_MODULUS;
+      this.nextSequence = (this.nextSequence + batch.callbacks.length) % SEQUENCE_MODULUS;
     }
   }
 

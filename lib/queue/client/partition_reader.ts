@@ -102,10 +102,12 @@ export class PartitionReader implements AsyncIterable<Message> {
   async next(): Promise<Fetched> {
     const asked = this.position;
     const answer = await this.answerAt(asked);
+    const { startOffset, endOffset } = answer;
     const records: BatchRecord[] = [];
+    const fetched = { records, partition: this.partition, startOffset, endOffset };
     const { onLoss = () => {} } = this.options;
     // A seek came meanwhile: what was asked for is not wanted any more.
-    if (this.position !== asked) return this.fetched(records, answer);
+    if (this.position !== asked) return fetched;
     for (const batch of answer.batches) {
       const { baseOffset, offsets } = readBatchHeader(batch);
       // What a compaction has left out belongs to a batch all the same.
@@ -116,20 +118,16 @@ export class PartitionReader implements AsyncIterable<Message> {
       this.position = Math.max(this.position, baseOffset + offsets);
     }
     // The last offsets were lost, too: a reader with an end must come to it.
-    if (answer.batches.length === 0 && answer.startOffset <= asked && asked < answer.endOffset) {
-      onLoss(asked, answer.endOffset);
-      this.position = answer.endOffset;
+    if (answer.batches.length === 0 && startOffset <= asked && asked < endOffset) {
+      onLoss(asked, endOffset);
+      this.position = endOffset;
     }
-    if (this.position < answer.endOffset) this.fetchAhead();
-    return this.fetched(records, answer);
-  }
-
-  /** What a call of {@link next} gives. */
-  private fetched(
-    records: readonly BatchRecord[],
-    { startOffset, endOffset }: FetchAnswer,
-  ): Fetched {
-    return { records, partition: this.partition, startOffset, endOffset };
+    if (this.position < endOffset) {
+      this.ahead = this.fetch(this.position);
+      // The next call awaits it, if there is one.
+      this.ahead.catch(() => {});
+    }
+    return fetched;
   }
 
   /** What was fetched ahead or is fetched now; elsewhere where the option says so. */
@@ -164,13 +162,6 @@ export class PartitionReader implements AsyncIterable<Message> {
       const { records } = await this.next();
       for (const record of records) yield messageOf(this.topic, this.partition, record);
     }
-  }
-
-  /** Asks for what the next call will want. */
-  private fetchAhead(): void {
-    this.ahead = this.fetch(this.position);
-    // It is looked at when the caller comes for it, or never.
-    this.ahead.catch(() => {});
   }
 
   /** One request, repeated until a broker has answered. */

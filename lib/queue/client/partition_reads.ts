@@ -23,29 +23,17 @@ export class PartitionReads {
     maxBytes: number,
     { isolation = "committed" as Isolation, maxWaitMs = 0 } = {},
   ): Promise<FetchAnswer> {
-    const { topic, partition } = this.place;
+    const { client, place: { topic, partition }, bounds } = this;
     const request = { offset, maxBytes, minBytes: 1, maxWaitMs, isolation };
-    return await this.client.partitionRequest(
-      topic,
-      partition,
-      fetchMethod,
-      request,
-      this.bounds(),
-    );
+    return await client.partitionRequest(topic, partition, fetchMethod, request, bounds());
   }
 
   /** The first offset, the end, or the first message at or after a time. */
   async offset(at: "earliest" | "latest" | "time", timeMs = 0): Promise<number> {
     const { client, place: { topic, partition }, bounds } = this;
     const request = { at, timeMs };
-    const found = await client.partitionRequest(
-      topic,
-      partition,
-      listOffsetsMethod,
-      request,
-      bounds(),
-    );
-    return found.offset;
+    const found = client.partitionRequest(topic, partition, listOffsetsMethod, request, bounds());
+    return (await found).offset;
   }
 }
 

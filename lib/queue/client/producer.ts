@@ -56,7 +56,7 @@ export class Producer {
   private readonly topics = new Map<string, KnownTopic>();
   private bufferedBytes = 0;
   /** Callers that wait for room. */
-  private waitingCallers: (() => void)[] = [];
+  private readonly waitingCallers: (() => void)[] = [];
   private stopping = false;
   /** By topic, in the order in which they were sent. */
   private readonly waiting = new Map<string, Set<Waiting>>();
@@ -272,8 +272,6 @@ export class Producer {
 
   /** Callers that wait for room check again. */
   private wakeCallers(): void {
-    const waiting = this.waitingCallers;
-    this.waitingCallers = [];
-    for (const wake of waiting) wake();
+    for (const wake of this.waitingCallers.splice(0)) wake();
   }
 }

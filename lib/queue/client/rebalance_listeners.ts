@@ -1,13 +1,13 @@
 /** Calls a program's listeners to partitions that come and go, one call at a time. */
 
 import type { Clock } from "../../base/clock.ts";
-import { deferred } from "../../base/deferred.ts";
+import { resolvesWithin } from "../../base/retry.ts";
 import type { ConsumerOptions, PartitionListener, TopicPartition } from "./consumer_options.ts";
 
 export class RebalanceListeners {
   /** Resolves when all calls so far have ended; null when none is under way. */
   private calls: Promise<void> | null = null;
-  private lostPlaces: TopicPartition[] = [];
+  private readonly lostPlaces: TopicPartition[] = [];
 
   /**
    * `onThrown`: takes what a listener throws. `longestMs`: what follows does not wait longer for a
@@ -33,7 +33,7 @@ export class RebalanceListeners {
   /** The same at the end of the consumer; does not wait longer for earlier calls either. */
   async revokedAtLast(places: readonly TopicPartition[]): Promise<void> {
     const heard = this.revoked(places) ?? this.calls;
-    if (heard !== null) await this.atMost(this.longestMs, heard);
+    if (heard !== null) await resolvesWithin(this.clock, this.longestMs, heard);
   }
 
   /** A partition is gone; those of one turn are reported together. */
@@ -41,11 +41,7 @@ export class RebalanceListeners {
     if (this.listeners.onLost === undefined) return;
     this.lostPlaces.push({ topic, partition });
     if (this.lostPlaces.length > 1) return;
-    queueMicrotask(() => {
-      const places = this.lostPlaces;
-      this.lostPlaces = [];
-      void this.call(this.listeners.onLost, places);
-    });
+    queueMicrotask(() => void this.call(this.listeners.onLost, this.lostPlaces.splice(0)));
   }
 
   private call(
@@ -54,40 +50,21 @@ export class RebalanceListeners {
     longestMs: number = this.longestMs,
   ): Promise<void> | null {
     if (listener === undefined || places.length === 0) return null;
-    const call = this.callAfter(this.calls, () => this.run(listener, places), longestMs);
-    this.calls = call;
-    call.then(() => {
+    const call: Promise<void> = this.callInTurn(listener, places, longestMs).then(() => {
       if (this.calls === call) this.calls = null;
     });
+    this.calls = call;
     return call;
   }
 
-  private async callAfter(
-    before: Promise<void> | null,
-    run: () => Promise<void>,
-    longestMs: number,
-  ): Promise<void> {
-    await before;
-    await (longestMs === Infinity ? run() : this.atMost(longestMs, run()));
-  }
-
-  private async run(
+  private async callInTurn(
     listener: PartitionListener,
     places: readonly TopicPartition[],
+    longestMs: number,
   ): Promise<void> {
-    try {
-      await listener(places);
-    } catch (thrown) {
-      this.onThrown(thrown);
-    }
-  }
-
-  /** Resolves with `work`, which does not reject, or after so many milliseconds. */
-  private async atMost(longestMs: number, work: Promise<void>): Promise<void> {
-    const { promise, resolve } = deferred<void>();
-    const timer = this.clock.after(longestMs, resolve);
-    void work.then(resolve);
-    await promise;
-    timer.cancel();
+    await this.calls;
+    const run = async () => await listener(places);
+    const ended = run().catch(this.onThrown);
+    await (longestMs === Infinity ? ended : resolvesWithin(this.clock, longestMs, ended));
   }
 }

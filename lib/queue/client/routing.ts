@@ -84,11 +84,8 @@ export class Routing {
     for (const topic of metadata.topics) {
       for (const partition of topic.partitions) this.updatePartition(topic.name, partition, dead);
     }
-    const known = new Set(
-      [...this.topics.values()].flatMap(({ partitions }) =>
-        partitions.map(({ groupId }) => groupId)
-      ),
-    );
+    const partitions = [...this.topics.values()].flatMap(({ partitions }) => partitions);
+    const known = new Set(partitions.map(({ groupId }) => groupId));
     for (const groupId of this.partitions.keys()) {
       if (!known.has(groupId)) this.partitions.delete(groupId);
     }
@@ -121,7 +118,7 @@ export class Routing {
   /** Addresses of the other brokers with a replica of a partition. */
   othersOf({ groupId, address }: Route): readonly string[] {
     const tracked = this.partitions.get(groupId);
-    return tracked?.tracker.all.filter((candidate) => candidate !== address) ?? [];
+    return tracked?.tracker.candidates.filter((candidate) => candidate !== address) ?? [];
   }
 
   /** A replica names a leader; returns false where that is old news. */

@@ -69,7 +69,8 @@ export class OpenTransaction implements Transaction {
   private readonly outlets = new Map<string, Outlet>();
   /** All that was produced up to now, in this order. */
   private produced: Promise<void> = Promise.resolve();
-  private isOver = false;
+  /** It takes no more messages. */
+  isOver = false;
   /** Whether the coordinator may know of it. */
   hasBegun = false;
 
@@ -98,11 +99,6 @@ export class OpenTransaction implements Transaction {
     const work = outlets.map((outlet) => this.send(outlet).then(() => outlet.sending));
     if (ofGroup !== null) work.push(this.keep(ofGroup));
     await Promise.all(work);
-  }
-
-  /** Takes no more messages. */
-  end(): void {
-    this.isOver = true;
   }
 
   /** Puts a message into its partition's batch; a full one is sent before. */

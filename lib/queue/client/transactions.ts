@@ -61,18 +61,19 @@ export class Transactions {
     { consumer, id, timeoutMs = 30_000, compression = "none" }: TransactionOptions,
   ): Promise<T> {
     const settings = {
+      consumer,
       timeoutMs: Math.ceil(numberOption("timeoutMs", timeoutMs, 1)),
       compression: choiceOption("compression", compression, compressions),
     };
     if (id !== undefined) {
       const writer = this.named.get(id) ?? new Writer(this.client, this.partitioner, id);
       this.named.set(id, writer);
-      return await writer.run(work, consumer ?? null, settings);
+      return await writer.run(work, settings);
     }
     const writer = (this.idle.length < LEAST_IDLE ? undefined : this.idle.shift()) ??
       new Writer(this.client, this.partitioner, this.client.newRequestId());
     try {
-      return await writer.run(work, consumer ?? null, settings);
+      return await writer.run(work, settings);
     } finally {
       this.idle.push(writer);
     }
@@ -80,6 +81,7 @@ export class Transactions {
 }
 
 interface Settings {
+  readonly consumer: Consumer | undefined;
   readonly timeoutMs: number;
   readonly compression: Compression;
 }
@@ -97,20 +99,15 @@ class Writer {
     private readonly id: string,
   ) {}
 
-  run<T>(
-    work: (transaction: Transaction) => Promise<T>,
-    consumer: Consumer | null,
-    settings: Settings,
-  ): Promise<T> {
-    const result = this.last.then(() => this.runOne(work, consumer, settings));
+  run<T>(work: (transaction: Transaction) => Promise<T>, settings: Settings): Promise<T> {
+    const result = this.last.then(() => this.runOne(work, settings));
     this.last = result.catch(() => {});
     return result;
   }
 
   private async runOne<T>(
     work: (transaction: Transaction) => Promise<T>,
-    consumer: Consumer | null,
-    { timeoutMs, compression }: Settings,
+    { consumer, timeoutMs, compression }: Settings,
   ): Promise<T> {
     const { client, partitioner, id } = this;
     let transaction: OpenTransaction | null = null;
@@ -125,17 +122,13 @@ class Writer {
         const place = { topic, partition, groupId };
         return { place, ...handedOut, metadata: null, leaderEpoch: null };
       });
-      await transaction.finish(
-        offsets.length === 0 ? null : { group: consumer!.group, offsets },
-      );
+      await transaction.finish(offsets.length === 0 ? null : { group: consumer!.group, offsets });
       outcome = transaction.hasBegun ? await this.decide(true) : "committed";
       if (outcome !== "committed") throw failure(outcome);
-      for (const [at, { offset }] of offsets.entries()) {
-        partitions[at].committedElsewhere(offset);
-      }
+      for (const [at, { offset }] of offsets.entries()) partitions[at].committedElsewhere(offset);
       return result;
     } catch (thrown) {
-      transaction?.end();
+      if (transaction !== null) transaction.isOver = true;
       if (outcome === "aborted" && transaction?.hasBegun) outcome = await this.decide(false);
       for (const partition of consumer?.handedOut().partitions ?? []) {
         // Who gets the partition next asks what was committed.

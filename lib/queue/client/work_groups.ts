@@ -3,6 +3,7 @@
 import { toTrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
 import {
+  byPlace,
   deadJobsMethod,
   deleteWorkMethod,
   describeWorkMethod,
@@ -23,8 +24,13 @@ import {
 } from "../protocol/mod.ts";
 import type { PartitionRequest } from "./access.ts";
 import type { Client } from "./client.ts";
-import { lossesFrom, type ResetTarget, resetTargets } from "./group_offsets.ts";
-import { homeOf } from "./homes.ts";
+import {
+  lossesFrom,
+  type PartitionOffset,
+  type ResetTarget,
+  resetTargets,
+} from "./group_offsets.ts";
+import { askHomeOf } from "./homes.ts";
 import { PartitionReads, recordsFrom } from "./partition_reads.ts";
 
 const REQUEST_MS = 5_000;
@@ -49,8 +55,8 @@ export interface DescribedWork extends Omit<WorkDescription, "lanes"> {
 /** Work groups with their topics, sorted by name; none where the cluster has never had one. */
 export async function workGroups(client: Reach): Promise<WorkSummary[]> {
   const lists = await Promise.all(Array.from({ length: HOMES }, async (_, home) => {
-    const answer = await orNone(ask(client, home, listWorkMethod, {}));
-    return answer?.groups ?? [];
+    const listed = client.partitionRequest(HOMES_TOPIC, home, listWorkMethod, {}, bounds());
+    return (await orNone(listed))?.groups ?? [];
   }));
   return lists.flat().sort((left, right) => left.group < right.group ? -1 : 1);
 }
@@ -58,26 +64,19 @@ export async function workGroups(client: Reach): Promise<WorkSummary[]> {
 /** Null where there is no work group of that name. */
 export async function describeWork(client: Reach, group: string): Promise<DescribedWork | null> {
   if (!isValidName(group)) return null;
-  const found = await orNone(ask(client, homeOf(group), describeWorkMethod, { group }));
+  const found = await orNone(ask(client, describeWorkMethod, { group }));
   if (found === null) return null;
   const lanes = await Promise.all(found.lanes.map(async (lane): Promise<LanePosition> => {
     const end = await new PartitionReads(client, lane, bounds).offset("latest");
     const unseen = await messagesBetween(client, lane, end);
     return { ...lane, end, open: unseen + lane.waiting + lane.delayed + lane.taken };
   }));
-  lanes.sort((left, right) =>
-    left.topic === right.topic
-      ? left.partition - right.partition
-      : left.topic < right.topic
-      ? -1
-      : 1
-  );
-  return { ...found, group, lanes };
+  return { ...found, group, lanes: lanes.sort(byPlace) };
 }
 
 /** Null where there is no work group of that name. */
 export async function settingsOfWork(client: Reach, group: string): Promise<WorkSettings | null> {
-  const found = await orNone(ask(client, homeOf(group), describeWorkMethod, { group }));
+  const found = await orNone(ask(client, describeWorkMethod, { group }));
   return found?.settings ?? null;
 }
 
@@ -117,14 +116,14 @@ export async function resolveDead(
   act: "revive" | "drop",
 ): Promise<number | null> {
   if (!isValidName(group)) return null;
-  const answer = await orNone(ask(client, homeOf(group), deadJobsMethod, { group, act }));
+  const answer = await orNone(ask(client, deadJobsMethod, { group, act }));
   return answer === null ? null : answer.jobs;
 }
 
 /** False where there is no work group of that name. */
 export async function deleteWork(client: Reach, group: string): Promise<boolean> {
   if (!isValidName(group)) return false;
-  const answer = await orNone(ask(client, homeOf(group), deleteWorkMethod, { group }));
+  const answer = await orNone(ask(client, deleteWorkMethod, { group }));
   return answer?.existed ?? false;
 }
 
@@ -134,7 +133,7 @@ export async function resetWork(
   group: string,
   places: RequestOf<typeof resetWorkMethod>["places"],
 ): Promise<void> {
-  await ask(client, homeOf(group), resetWorkMethod, { group, places });
+  await ask(client, resetWorkMethod, { group, places });
 }
 
 /** As `resetGroup`: all before the new offset counts as finished, and nothing behind it. */
@@ -144,16 +143,13 @@ export async function resetWorkTo(
   topic: string,
   to: ResetTarget,
   only: number | null,
-): Promise<{ readonly partition: number; readonly offset: number }[]> {
+): Promise<PartitionOffset[]> {
   const own = lanes.filter((lane) => lane.topic === topic);
   const present = new Map(own.map(({ partition, first }) => [partition, first]));
   const targets = await resetTargets(client, topic, only, to, () => Promise.resolve(present));
   const { partitions } = await client.topic(topic);
-  const places = targets.map((one) => ({
-    ...one,
-    topic,
-    groupId: partitions[one.partition].groupId,
-  }));
+  const groupOf = (partition: number) => partitions[partition].groupId;
+  const places = targets.map((one) => ({ ...one, topic, groupId: groupOf(one.partition) }));
   await resetWork(client, group, places);
   return targets;
 }
@@ -167,11 +163,11 @@ export interface SavedWork {
 
 /** Null where the group is gone. A partition that is deleted meanwhile is left out. */
 export async function saveWork(client: Client, group: string): Promise<SavedWork | null> {
-  const found = await orNone(ask(client, homeOf(group), describeWorkMethod, { group }));
+  const found = await orNone(ask(client, describeWorkMethod, { group }));
   if (found === null) return null;
   const lanes = await Promise.all(found.lanes.map(async ({ topic, partition }) => {
     const request = { group, topic, partition };
-    return await orNone(ask(client, homeOf(group), saveLaneMethod, request));
+    return await orNone(ask(client, saveLaneMethod, request));
   }));
   return { group, settings: found.settings, lanes: lanes.filter((lane) => lane !== null) };
 }
@@ -185,17 +181,17 @@ export async function restoreWork(
   await client.managers.request(openHomesMethod, { topics }, REQUEST_MS);
   await client.refresh();
   for (const lane of lanes.length === 0 ? [null] : lanes) {
-    await ask(client, homeOf(group), restoreLaneMethod, { group, settings, lane });
+    await ask(client, restoreLaneMethod, { group, settings, lane });
   }
 }
 
+/** The answer of the home of the request's group. */
 function ask<Request extends PartitionRequest, Answer>(
   client: Reach,
-  home: number,
   method: Method<Request, Answer>,
-  request: Omit<Request, keyof PartitionRequest>,
+  request: Omit<Request, keyof PartitionRequest> & { readonly group: string },
 ): Promise<Answer> {
-  return client.partitionRequest(HOMES_TOPIC, home, method, request, bounds());
+  return askHomeOf(client, request.group, method, request, REQUEST_MS);
 }
 
 /** Null where the group does not exist, or no work group ever did. */

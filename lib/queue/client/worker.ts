@@ -58,7 +58,7 @@ export class Worker implements AsyncIterable<Job> {
   }
 
   /**
-   * Hands out nothing more, says what is to be said, and gives back what was not begun. Jobs that were
+   * Hands out nothing more, reports pending outcomes, and gives back what was not begun. Jobs that were
    * begun stay this worker's until it says what became of them.
    */
   stop(): Promise<void> {

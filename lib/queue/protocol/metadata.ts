@@ -66,6 +66,12 @@ const topicMetadata: t.Codec<TopicMetadata> = t.record({
   partitions: t.list(partitionMetadata),
 });
 
+/** Orders partitions by topic, then by number. */
+export function byPlace<T extends { topic: string; partition: number }>(left: T, right: T): number {
+  if (left.topic !== right.topic) return left.topic < right.topic ? -1 : 1;
+  return left.partition - right.partition;
+}
+
 export interface BrokerMetadata {
   readonly id: string;
   readonly replicaId: string;
