@@ -32,7 +32,7 @@ export const GROUP_WINDOWS: readonly TestedList[] = [
       ["a member is silent", MEMBERS, "a home expels who is silent"],
       ["the leader's metadata are old", MEMBERS, DIVIDES],
       ["the home is recovered", MEMBERS, DIVIDES],
-      ["a delete is asked for again", MEMBERS, "an administrative act at a home is noted once"],
+      ["a delete is retried", MEMBERS, "an administrative act at a home is noted once"],
     ],
   },
   {
@@ -41,9 +41,9 @@ export const GROUP_WINDOWS: readonly TestedList[] = [
     rows: [
       ["the level rises while", BROKERS, GO_ON],
       ["a partition is not written to", BROKERS, GO_ON],
-      ["crash while a home takes over", POSITIONS, "a takeover that a change of leader cuts"],
+      ["crash during an import", POSITIONS, "a takeover that a change of leader cuts"],
       ["two brokers think they lead", POSITIONS, "commits of many partitions are one entry"],
-      ["homes take over one by one", BROKERS, GO_ON],
+      ["homes import one by one", BROKERS, GO_ON],
       ["the partition is recovered", POSITIONS, AS_BEFORE],
       ["a home is recovered", POSITIONS, "a home that goes on from an older state"],
       ["a group is deleted", BROKERS, FORGET],

@@ -8,9 +8,8 @@ import type { Client } from "../client/client.ts";
 import { sendOneMessage } from "../client/one_message.ts";
 import { PartitionReads, recordsFrom } from "../client/partition_reads.ts";
 import type { Place } from "../protocol/mod.ts";
-import type { Part } from "../groups/lane_supply.ts";
+import type { Messages, Part } from "../groups/lane_supply.ts";
 import type { Lane } from "../groups/machine.ts";
-import type { Messages } from "../groups/messages.ts";
 
 /** Bytes that are read of a partition at a time. */
 const READ_BYTES = 256 * 1024;

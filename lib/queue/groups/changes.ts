@@ -11,7 +11,7 @@ import { VarintReader, writeVarlong } from "../batch/varint.ts";
 const codes = {
   /** Handed out: waiting jobs, or the next ones. The delivery has the number of its entry. */
   take: 1,
-  /** The work is done, whichever worker had it and however late the word comes. */
+  /** The work is done, whichever worker had it and however late it reports. */
   finish: 2,
   /** There is no message any more: retention has taken it, or it has expired. */
   lose: 3,
@@ -37,12 +37,36 @@ export interface Change {
   readonly from: number;
   readonly to: number;
   /**
-   * For `retry`, `release` and `reject`: the delivery that the worker had. Jobs that are in other
-   * hands by now stay as they are. 0 for the others.
+   * For `retry`, `release` and `reject`: the delivery that the worker had. Jobs that another
+   * worker has by now stay as they are. 0 for the others.
    */
   readonly delivery: number;
   /** For `retry`, `release` and `defer`: stamp from which they may be handed out. 0 for the others. */
   readonly untilMs: number;
+}
+
+/** What a turn changes, lane by lane; neighbouring jobs with the same fate share a change. */
+export class LaneChanges {
+  readonly lanes = new Map<number, (Change & { to: number })[]>();
+
+  get isEmpty(): boolean {
+    return this.lanes.size === 0;
+  }
+
+  note(lane: number, kind: ChangeKind, from: number, to: number, more: Partial<Change> = {}): void {
+    const { delivery = 0, untilMs = 0 } = more;
+    let changes = this.lanes.get(lane);
+    if (changes === undefined) this.lanes.set(lane, changes = []);
+    const last = changes.at(-1);
+    const goesOn = last?.to === from && last.kind === kind &&
+      last.delivery === delivery && last.untilMs === untilMs;
+    if (goesOn) last.to = to;
+    else changes.push({ kind, from, to, delivery, untilMs });
+  }
+
+  encode(): { readonly lane: number; readonly changes: Uint8Array }[] {
+    return [...this.lanes].map(([lane, changes]) => ({ lane, changes: encodeChanges(changes) }));
+  }
 }
 
 /** A code and four numbers at their largest. */

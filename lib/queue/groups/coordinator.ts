@@ -1,45 +1,34 @@
 /**
- * The leader of a home of groups: hands out jobs, and keeps what becomes of them. All that workers
- * have said since the last turn makes one entry; a job leaves for its worker when the entry is
+ * The leader of a home of groups: hands out jobs, and records their outcomes. All that workers
+ * have reported since the last turn makes one entry; a job leaves for its worker when the entry is
  * committed, so no other leader can hand it out as well.
  *
  * A coordinator lives as long as one leadership. Its memory (who has what, what was read ahead) can
  * be made anew from the tables, and is, where an entry did not get through.
  */
 
-import type { Clock } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import type { Logger } from "../../base/logger.ts";
+import type { Packable } from "../../base/msgpack.ts";
 import { every, type Repeated, whileNeeded } from "../../base/periodic.ts";
 import { FULL_TABLE, type WorkAnswer, type WorkJob, type WorkRequest } from "../protocol/work.ts";
-import type { ChangeKind } from "./changes.ts";
+import { type ChangeKind, LaneChanges } from "./changes.ts";
 import { encodeCommand, type HomeCommand } from "./commands.ts";
 import { DeadLetters } from "./dead_letters.ts";
 import { Enrolment } from "./enrolment.ts";
 import { HandOuts } from "./hand_outs.ts";
-import { LaneChanges } from "./lane_changes.ts";
 import { Lapses } from "./lapses.ts";
-import { LaneSupply } from "./lane_supply.ts";
-import type { GroupMachine, Lane, WorkGroup } from "./machine.ts";
-import type { Messages } from "./messages.ts";
+import { LaneSupply, type Messages } from "./lane_supply.ts";
+import { type HomeLeadership, isOfDeletedTopic } from "./leadership.ts";
+import type { Lane, WorkGroup } from "./machine.ts";
 import { fateOf, USUAL_SETTINGS } from "./work_rules.ts";
 import { jobOf, Worker, Workers } from "./workers.ts";
 
-export interface CoordinatorOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly machine: GroupMachine;
+export interface CoordinatorOptions extends HomeLeadership {
   readonly messages: Messages;
-  /** Term of the leadership. */
-  readonly term: number;
-  /** Stamp that an entry would get now. */
-  readonly stampMs: () => number;
-  /** Has a command replicated; gives the entry's number and what the machine answered. */
-  readonly propose: (command: Uint8Array) => Promise<{ index: number; answer: unknown }>;
+  /** Gives the entry's index, too. */
+  readonly propose: (command: Uint8Array) => Promise<{ index: number; answer: Packable }>;
   /** Resolves when it is certain that no other broker led the home at the time of the call. */
   readonly barrier: () => Promise<unknown>;
-  /** Whether another term has begun. */
-  readonly isOver: () => boolean;
 }
 
 /** A change that no worker asked for. */
@@ -82,10 +71,10 @@ export class Coordinator {
   /** Groups with new settings: what was read ahead for them goes by the old ones. */
   private readonly altered = new Set<string>();
   /** Not looked at yet. */
-  private arrived: Ask[] = [];
+  private readonly arrived: Ask[] = [];
   /** Those that wait for jobs. */
-  private waiting: Ask[] = [];
-  private orders: Order[] = [];
+  private readonly waiting: Ask[] = [];
+  private readonly orders: Order[] = [];
   private readonly deadLetters: DeadLetters;
   private busy = false;
   /** Something has come since the last turn began. */
@@ -100,24 +89,11 @@ export class Coordinator {
   private readonly looks: Repeated;
 
   constructor(private readonly options: CoordinatorOptions) {
-    const { clock, machine, messages, logger } = options;
+    const { clock, machine } = options;
+    const run = (command: HomeCommand) => this.run(command);
     this.lapses = new Lapses({ ...options, workers: this.workers, lookEveryMs: LOOK_EVERY_MS });
-    this.enrolment = new Enrolment({
-      ...options,
-      run: (command) => this.run(command),
-      onSet: (group) => this.altered.add(group),
-    });
-    this.deadLetters = new DeadLetters({
-      clock,
-      machine,
-      messages,
-      run: (command) => this.run(command),
-      end: (lane, kind, from, to) => this.order(lane, kind, from, to),
-      onFailed: ({ group }, thrown) => {
-        const reason = toTrilogError(thrown).message;
-        logger.warn("dead jobs could not be copied yet", { group, reason });
-      },
-    });
+    this.enrolment = new Enrolment({ ...options, run, onSet: (group) => this.altered.add(group) });
+    this.deadLetters = new DeadLetters({ ...options, run, end: this.order.bind(this) });
     const isBusy = () => machine.hasWork || this.waiting.length > 0;
     this.looks = every(clock, whileNeeded(LOOK_EVERY_MS, isBusy), () => this.look());
   }
@@ -127,9 +103,9 @@ export class Coordinator {
     if (this.stopped) return;
     this.stopped = true;
     this.looks.cancel();
-    for (const { reject } of [...this.arrived, ...this.waiting, ...this.orders]) reject(deposed());
-    this.arrived = this.waiting = [];
-    this.orders = [];
+    for (const queue of [this.arrived, this.waiting, this.orders]) {
+      for (const { reject } of queue.splice(0)) reject(deposed());
+    }
   }
 
   /** Changes jobs of one lane; resolves when the log has it. */
@@ -144,7 +120,7 @@ export class Coordinator {
   /** Dead jobs of a group wait again, or are finished; gives how many there were. */
   async resolveDead(group: string, act: "revive" | "drop"): Promise<number> {
     const kind = act === "revive" ? "revive" : "finish";
-    const dead = [...this.options.machine.group(group)?.lanes.values() ?? []].flatMap((lane) =>
+    const dead = this.options.machine.lanesOf(group).flatMap((lane) =>
       [...lane.table.list()].filter(({ state }) => state === "dead").map((jobs) => ({ lane, jobs }))
     );
     await Promise.all(dead.map(({ lane, jobs: { from, to } }) => this.order(lane, kind, from, to)));
@@ -175,7 +151,7 @@ export class Coordinator {
     this.looks.hasten();
   }
 
-  /** Workers of a group that are heard here, with the jobs that they have. */
+  /** Live workers of a group, with the jobs that they have. */
   workersOf(group: string): readonly Worker[] {
     return this.workers.of(group);
   }
@@ -240,14 +216,11 @@ export class Coordinator {
     if (this.busy || this.stopped) return;
     this.busy = true;
     this.isWanted = false;
-    const asks = this.arrived;
-    this.arrived = [];
+    const asks = this.arrived.splice(0);
     this.isCrowded = asks.length >= MANY_ASKS;
-    const orders = this.orders;
-    this.orders = [];
+    const orders = this.orders.splice(0);
     for (const name of this.altered) {
-      const lanes = this.options.machine.group(name)?.lanes.values() ?? [];
-      for (const { number } of lanes) this.supplies.delete(number);
+      for (const { number } of this.options.machine.lanesOf(name)) this.supplies.delete(number);
     }
     this.altered.clear();
     const changes = new LaneChanges();
@@ -268,7 +241,7 @@ export class Coordinator {
     }
     try {
       const index = changes.isEmpty ? 0 : await this.run({ kind: "work", lanes: changes.encode() });
-      // Without an entry nothing has shown that this is the leader still, whose word on leases counts.
+      // Without an entry nothing has shown that this is still the leader, which may renew leases.
       if (changes.isEmpty && asks.some(namesJobs)) await this.options.barrier();
       this.settle(changes);
       for (const { resolve } of orders) resolve();
@@ -282,7 +255,7 @@ export class Coordinator {
     if (this.isWanted) this.schedule();
   }
 
-  /** What workers said of the jobs that they had, in topics that they may consume. */
+  /** Takes the outcomes that a worker reports, in topics that they may consume. */
   private judge({ group, topics, results }: WorkRequest, changes: LaneChanges): void {
     const known = this.options.machine.group(group);
     if (known === undefined || results.length === 0) return;
@@ -297,7 +270,7 @@ export class Coordinator {
     }
   }
 
-  /** Jobs that went to a worker in an answer which it never got: it says all that it has. */
+  /** Jobs that went to a worker in an answer which it never got: it lists all that it holds. */
   private returnLost({ request, worker }: Ask, changes: LaneChanges): void {
     const { held, results, turn } = request;
     if (held === null || turn === 0) return;
@@ -352,17 +325,15 @@ export class Coordinator {
   }
 
   private unread(lane: Lane, thrown: unknown): void {
-    const error = toTrilogError(thrown);
-    const isGone = error.code === "no_such_topic" || error.code === "topic_replaced" ||
-      error.code === "no_such_partition";
-    if (isGone) void this.run({ kind: "forget", groupIds: [lane.groupId] }).catch(() => {});
-    else this.options.logger.debug("cannot read jobs yet", { reason: error.message });
+    const reason = toTrilogError(thrown).message;
+    if (!isOfDeletedTopic(thrown)) this.options.logger.debug("cannot read jobs yet", { reason });
+    else this.run({ kind: "forget", groupIds: [lane.groupId] }).catch(() => {});
     this.options.clock.after(READ_PAUSE_MS, () => this.waiting.length > 0 && this.schedule());
   }
 
   /** The log has the changes. */
   private settle(changes: LaneChanges): void {
-    for (const [lane, list] of changes.all()) {
+    for (const [lane, list] of changes.lanes) {
       for (const change of list) {
         this.supplies.get(lane)?.applied(change);
         if (change.kind === "take" || change.kind === "lose" || change.kind === "pass") continue;
@@ -378,15 +349,13 @@ export class Coordinator {
     const nowMs = this.options.clock.monotonicMs();
     for (const ask of asks) if (ask.request.room === 0) this.finish(ask, nowMs);
     const wallMs = this.options.clock.wallMs();
-    const { waiting } = this;
-    this.waiting = [];
-    for (const ask of waiting) {
+    for (const ask of this.waiting.splice(0)) {
       if (ask.jobs.length === 0 && nowMs < ask.endMs) {
         this.waiting.push(ask);
         continue;
       }
-      const lanes = this.options.machine.group(ask.request.group)?.lanes.values() ?? [];
-      const tables = new Map([...lanes].map(({ number, table }) => [number, table]));
+      const lanes = this.options.machine.lanesOf(ask.request.group);
+      const tables = new Map(lanes.map(({ number, table }) => [number, table]));
       const given = ask.jobs.splice(0).flatMap((job) => {
         const known = tables.get(job.lane)?.at(job.offset);
         // An entry that had got lost may have handed it out before this one.
@@ -403,7 +372,7 @@ export class Coordinator {
 
   private finish({ request, worker, jobs, resolve }: Ask, nowMs: number): void {
     const { group, held, room } = request;
-    const lanes = [...this.options.machine.group(group)?.lanes.values() ?? []];
+    const lanes = this.options.machine.lanesOf(group);
     const lost = (held ?? []).filter((one) => {
       const lane = lanes.find(({ number }) => number === one.lane);
       const job = lane?.table.at(one.offset);
@@ -420,9 +389,7 @@ export class Coordinator {
   private failed(asks: readonly Ask[], thrown: unknown): void {
     this.supplies.clear();
     this.lapses.entryLost();
-    const concerned = new Set([...asks, ...this.waiting]);
-    this.waiting = [];
-    for (const { reject } of concerned) reject(thrown);
+    for (const { reject } of [...asks, ...this.waiting.splice(0)]) reject(thrown);
   }
 
   private look(): void {

@@ -4,19 +4,16 @@
  * A job that cannot be copied stays dead, and holds up no other.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import { toTrilogError } from "../../base/errors.ts";
 import type { HomeCommand } from "./commands.ts";
-import { endOf } from "./lane_supply.ts";
-import type { GroupMachine, Lane } from "./machine.ts";
-import type { Messages } from "./messages.ts";
+import { endOf, type Messages } from "./lane_supply.ts";
+import type { HomeLeadership } from "./leadership.ts";
+import type { Lane } from "./machine.ts";
 
-export interface DeadLettersOptions {
-  readonly clock: Pick<Clock, "after">;
-  readonly machine: GroupMachine;
+export interface DeadLettersOptions extends HomeLeadership {
   readonly messages: Messages;
   readonly run: (command: HomeCommand) => Promise<unknown>;
   readonly end: (lane: Lane, kind: "finish" | "lose", from: number, to: number) => Promise<void>;
-  readonly onFailed: (lane: Lane, thrown: unknown) => void;
 }
 
 /** After a failure a lane waits so long. */
@@ -31,7 +28,7 @@ export class DeadLetters {
 
   /** Begins with the next dead jobs of each lane, unless some are under way there. */
   look(): void {
-    const { machine, clock, onFailed } = this.options;
+    const { machine, clock, logger } = this.options;
     for (const { settings: { deadLetters }, lanes } of machine.list()) {
       if (deadLetters === null) continue;
       for (const lane of lanes.values()) {
@@ -39,7 +36,8 @@ export class DeadLetters {
         this.busy.add(lane);
         const free = () => void this.busy.delete(lane);
         this.buryNext(deadLetters, lane).then(free, (thrown) => {
-          onFailed(lane, thrown);
+          const reason = toTrilogError(thrown).message;
+          logger.warn("dead jobs could not be copied yet", { group: lane.group, reason });
           clock.after(PAUSE_MS, free);
         });
       }

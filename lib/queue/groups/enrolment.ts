@@ -1,17 +1,14 @@
 /** What comes before a worker's first job: its group is made, with its settings and its partitions. */
 
-import type { Clock } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/keyed_mutex.ts";
 import type { WorkRequest, WorkSettings } from "../protocol/work.ts";
 import type { HomeCommand } from "./commands.ts";
-import type { GroupMachine } from "./machine.ts";
-import type { Messages } from "./messages.ts";
+import type { Messages } from "./lane_supply.ts";
+import type { HomeLeadership } from "./leadership.ts";
 import { areSame, changedSettings, maySet, USUAL_SETTINGS } from "./work_rules.ts";
 
-export interface EnrolmentOptions {
-  readonly clock: Pick<Clock, "monotonicMs">;
-  readonly machine: GroupMachine;
+export interface EnrolmentOptions extends HomeLeadership {
   readonly messages: Messages;
   readonly run: (command: HomeCommand) => Promise<unknown>;
   /** A group is new, or has new settings. */
@@ -41,13 +38,11 @@ export class Enrolment {
       const nowMs = clock.monotonicMs();
       if (nowMs - (this.seenMs.get(name)?.get(topic) ?? -Infinity) < TOPIC_MEMORY_MS) continue;
       const known = machine.group(name)?.lanes;
-      const added = (await messages.partitions(topic)).filter(({ groupId }) =>
-        !known?.has(groupId)
+      const places = await messages.partitions(topic);
+      const added = places.filter(({ groupId }) => !known?.has(groupId));
+      const partitions = await Promise.all(
+        added.map(async (place) => ({ ...place, offset: await messages.offset(place, begins) })),
       );
-      const partitions = await Promise.all(added.map(async (place) => {
-        const { topic, partition, groupId } = place;
-        return { topic, partition, groupId, offset: await messages.offset(place, begins) };
-      }));
       if (partitions.length > 0) await run({ kind: "begin", group: name, partitions });
       this.seenMs.set(name, (this.seenMs.get(name) ?? new Map()).set(topic, nowMs));
     }

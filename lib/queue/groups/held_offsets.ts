@@ -31,7 +31,7 @@ interface Held {
   readonly offsets: Map<string, HeldOffset>;
 }
 
-/** An older message of a coordinator than this is on its way no more. */
+/** No message of a coordinator is delayed for longer. */
 const MEMORY_MS = 3_600_000;
 
 export class HeldOffsets {

@@ -7,9 +7,11 @@
 import { displayText } from "../../base/bytes.ts";
 import { Heap } from "../../base/heap.ts";
 import type { BatchRecord } from "../batch/batch_reader.ts";
+import type { Place } from "../protocol/homes.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../protocol/work.ts";
 import type { Change, ChangeKind } from "./changes.ts";
 import { KeyOrder } from "./key_order.ts";
+import type { Lane } from "./machine.ts";
 import { later } from "./work_rules.ts";
 import type { WorkTable } from "./work_table.ts";
 
@@ -19,6 +21,16 @@ export interface Part {
   readonly records: readonly BatchRecord[];
   readonly startOffset: number;
   readonly endOffset: number;
+}
+
+/** The queue, as the coordinator of work groups reads it. */
+export interface Messages {
+  /** The partitions of a topic; rejects with `no_such_topic`. */
+  partitions(topic: string): Promise<readonly Place[]>;
+  offset(place: Place, at: "earliest" | "latest"): Promise<number>;
+  read(place: Place, offset: number): Promise<Part>;
+  /** Sends a copy of a dead job; to send it again changes nothing. */
+  bury(place: Place, lane: Lane, record: BatchRecord, tries: number): Promise<void>;
 }
 
 /** The offset behind what a read has covered. */
@@ -101,7 +113,7 @@ export class LaneSupply {
     }
   }
 
-  /** The next job for a worker, if there is one now; notes what the log must hear of it, and of others. */
+  /** The next job for a worker, if there is one now; notes its change, and those of skipped jobs. */
   take(nowMs: number, note: Note): BatchRecord | null {
     for (const { offset, kind } of this.missing.splice(0)) note(kind, offset, offset + 1);
     if (this.learnedTo < this.learnTo) return null;

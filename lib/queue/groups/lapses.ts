@@ -3,19 +3,14 @@
  * others. As leases are in memory only, all jobs that are out begin a new one with each leader.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import type { Logger } from "../../base/logger.ts";
-import type { LaneChanges } from "./lane_changes.ts";
-import type { GroupMachine, WorkGroup } from "./machine.ts";
+import type { LaneChanges } from "./changes.ts";
+import type { HomeLeadership } from "./leadership.ts";
+import type { WorkGroup } from "./machine.ts";
 import { fateOf } from "./work_rules.ts";
 import type { Workers } from "./workers.ts";
 
-export interface LapsesOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly machine: GroupMachine;
+export interface LapsesOptions extends HomeLeadership {
   readonly workers: Workers;
-  readonly stampMs: () => number;
   /** How often {@link Lapses.look} is called. */
   readonly lookEveryMs: number;
 }
@@ -54,7 +49,7 @@ export class Lapses {
       machine.list().some((group) => nowMs - this.orphansSinceMs(group) > group.settings.leaseMs);
   }
 
-  /** Jobs of workers that are not heard any more wait for others. */
+  /** Makes the jobs of expired leases wait again. */
   collect(changes: LaneChanges): void {
     if (!this.isDue) return;
     this.isDue = false;

@@ -1,6 +1,6 @@
 /**
  * MACHINE. A home of groups: the state of every work group whose name leads here, the members of consumer
- * groups, how far these and the consumers of the HTTP API have come, and the transactions of producers. It
+ * groups, their positions and those of HTTP consumers, and the transactions of producers. It
  * knows offsets, not messages, and reads no clock.
  */
 
@@ -18,7 +18,7 @@ import { heldAnswer, HeldOffsets } from "./held_offsets.ts";
 import { HomeMembers } from "./members.ts";
 import { HomePositions, isBeside } from "./positions.ts";
 import { identityAnswer, TransactionTable } from "./transactions.ts";
-import { WorkTable } from "./work_table.ts";
+import { STATES, WorkTable } from "./work_table.ts";
 
 const SNAPSHOT_VERSION = 1;
 /** The version, and the state. */
@@ -63,6 +63,11 @@ export class GroupMachine implements StateMachine {
     return this.groups.size > 0;
   }
 
+  /** None where there is no such group. */
+  lanesOf(group: string): Lane[] {
+    return [...this.groups.get(group)?.lanes.values() ?? []];
+  }
+
   hasLane(number: number): boolean {
     return this.lanes.has(number);
   }
@@ -77,15 +82,14 @@ export class GroupMachine implements StateMachine {
    * groups, also those that have only joined, and consumers of the HTTP API. Null: there are none.
    */
   finishedIn(groupId: string): number | null {
-    const { groups, consumers } = this.positions.comersTo(groupId);
+    const { groups, consumers } = this.positions.readersOfTopic(groupId);
     const isOfTopic = isBeside(groupId);
     const work = this.list().filter(({ lanes }) => [...lanes.keys()].some(isOfTopic));
     const known = this.positions.get(groupId);
     const joined = this.members.consumersOf(groupId);
+    const committed = (group: string) => known?.groups.committed(group, 0) ?? 0;
     const offsets = [
-      ...[...new Set([...groups, ...joined])].map((group) =>
-        known?.groups.committed(group, 0) ?? 0
-      ),
+      ...[...new Set([...groups, ...joined])].map(committed),
       ...consumers.map((consumer) => known?.consumers.next(consumer) ?? 0),
       ...work.map(({ lanes }) => lanes.get(groupId)?.table.first ?? 0),
     ];
@@ -100,18 +104,10 @@ export class GroupMachine implements StateMachine {
     try {
       const { term, command } = decodeCommand(bytes);
       if (term !== context.term) return false;
-      if (command.kind === "move") {
-        const level = levelOf(context);
-        const { members } = this;
-        return command.changes.map((change) => this.positions.change(change, members, level));
-      }
-      if (command.kind === "members") {
-        const { latest } = this.members;
-        const answer = this.members.run(command.command, context);
-        if (this.members.latest !== latest) this.onMembers();
-        return answer;
-      }
-      return this.transact(command, context) ?? this.run(command, context);
+      const answer = this.answer(command, context);
+      if (answer !== null) return answer;
+      this.change(command, context);
+      return true;
     } catch (thrown) {
       if (thrown instanceof TrilogError) return false;
       throw thrown;
@@ -133,14 +129,8 @@ export class GroupMachine implements StateMachine {
     const positions = this.positions.store();
     const members = this.members.store();
     const transactions = [this.transactions.store(), this.heldOffsets.store()];
-    const state = storedState.encode({
-      nextLane: this.nextLane,
-      groups,
-      positions,
-      members,
-      transactions,
-    });
-    return pack([SNAPSHOT_VERSION, state]);
+    const state = { nextLane: this.nextLane, groups, positions, members, transactions };
+    return pack([SNAPSHOT_VERSION, storedState.encode(state)]);
   }
 
   /** Whether a snapshot is that of a home, by its first byte: no other machine has as few fields. */
@@ -158,11 +148,9 @@ export class GroupMachine implements StateMachine {
 
   restore(snapshot: Uint8Array): void {
     this.requireKnown([snapshot]);
-    const [, stored] = unpack(snapshot) as readonly Packable[];
-    const { nextLane, groups, positions, members, transactions } = storedState.decode(
-      stored,
-      "groups",
-    );
+    const [, packed] = unpack(snapshot) as readonly Packable[];
+    const stored = storedState.decode(packed, "groups");
+    const { nextLane, groups, positions, members, transactions } = stored;
     const [ids, held] = (transactions ?? []) as readonly Packable[];
     this.transactions = ids === undefined ? new TransactionTable() : TransactionTable.restore(ids);
     this.heldOffsets = held === undefined ? new HeldOffsets() : HeldOffsets.restore(held);
@@ -186,35 +174,33 @@ export class GroupMachine implements StateMachine {
     let sum = mixOf(this.groups.size, this.nextLane, positions.checksum(), members.checksum());
     sum = (sum + transactions.checksum() + heldOffsets.checksum()) >>> 0;
     for (const { number, table } of this.lanes.values()) {
-      const counts = (["finished", "waiting", "taken", "dead"] as const).map((state) =>
-        table.count(state)
-      );
+      const counts = STATES.map((state) => table.count(state));
       sum = (sum + mixOf(number, table.first, table.next, ...counts)) >>> 0;
     }
     return sum;
   }
 
-  /** Null for commands that are not about transactions. */
-  private transact(command: OwnCommand, context: ApplyContext): Packable {
-    const { transactions, heldOffsets } = this;
+  /** Applies a command that has an answer; null for the others. */
+  private answer(command: HomeCommand, context: ApplyContext): Packable {
+    const { transactions, positions, members } = this;
     const { timeMs } = context;
     switch (command.kind) {
+      case "move":
+        return command.changes.map((change) => positions.change(change, members, levelOf(context)));
+      case "members": {
+        const { latest } = members;
+        const answer = members.run(command.command, context);
+        if (members.latest !== latest) this.onMembers();
+        return answer;
+      }
       case "begin_producer":
         return answered(() => identityAnswer.encode(transactions.begin(command, timeMs)));
       case "join_transaction":
         return answered(() => identityAnswer.encode(transactions.join(command, timeMs)));
       case "end_transaction":
         return answered(() => identityAnswer.encode(transactions.end(command, context)));
-      case "closed_transactions":
-        transactions.close(command, timeMs);
-        return true;
       case "hold_offsets":
         return answered(() => this.hold(command, levelOf(context)));
-      case "close_transactions":
-        for (const { groupId, group, ...kept } of heldOffsets.close(command.ended, timeMs)) {
-          this.positions.get(groupId)?.groups.settle(group, kept);
-        }
-        return true;
       default:
         return null;
     }
@@ -232,85 +218,76 @@ export class GroupMachine implements StateMachine {
     }));
   }
 
-  private run(command: OwnCommand, context: ApplyContext): true {
+  /** Applies a command without an answer. */
+  private change(command: HomeCommand, context: ApplyContext): void {
+    const { timeMs } = context;
     switch (command.kind) {
       case "set_group": {
         const { group: name, settings } = command;
-        const { createdAtMs, lanes } = this.groups.get(name) ??
-          { createdAtMs: context.timeMs, lanes: new Map() };
+        const { createdAtMs = timeMs, lanes = new Map() } = this.groups.get(name) ?? {};
         this.groups.set(name, { name, createdAtMs, settings, lanes });
-        return true;
+        return;
       }
-      case "begin": {
-        const { lanes } = this.groups.get(command.group) ?? {};
-        for (const { offset, ...place } of lanes === undefined ? [] : command.partitions) {
-          if (lanes!.has(place.groupId)) continue;
+      case "begin":
+        for (const { offset, ...place } of command.partitions) {
           this.newLane({ ...place, group: command.group, table: WorkTable.beginAt(offset) });
         }
-        return true;
-      }
+        return;
       case "restore_lane": {
         const { group, groupId, lane } = command;
-        if (this.groups.get(group)?.lanes.has(groupId) !== false) return true;
+        if (this.groups.get(group)?.lanes.has(groupId) !== false) return;
         const { topic, partition } = lane;
-        this.newLane({ topic, partition, groupId, group, table: WorkTable.of(lane) });
-        return true;
+        return this.newLane({ topic, partition, groupId, group, table: WorkTable.of(lane) });
       }
-      case "reset": {
-        const { lanes } = this.groups.get(command.group) ?? {};
-        for (const { offset, ...place } of lanes === undefined ? [] : command.places) {
-          const known = lanes!.get(place.groupId);
+      case "reset":
+        for (const { offset, ...place } of command.places) {
+          const known = this.groups.get(command.group)?.lanes.get(place.groupId);
           if (known !== undefined) this.removeLane(known);
           if (offset === null) continue;
           this.newLane({ ...place, group: command.group, table: WorkTable.beginAt(offset) });
         }
-        return true;
-      }
+        return;
       case "work":
-        this.work(command, context);
-        return true;
-      case "spread_letters":
-        this.lanes.get(command.lane)?.table.noteLetterPartitions(command.partitions);
-        return true;
-      case "delete_group":
-        for (const lane of this.groups.get(command.group)?.lanes.values() ?? []) {
-          this.lanes.delete(lane.number);
+        for (const { lane, changes } of command.lanes) {
+          const table = this.lanes.get(lane)?.table;
+          for (const change of decodeChanges(changes)) table?.apply(change, context);
         }
+        return;
+      case "spread_letters":
+        return this.lanes.get(command.lane)?.table.noteLetterPartitions(command.partitions);
+      case "delete_group":
+        for (const { number } of this.lanesOf(command.group)) this.lanes.delete(number);
         this.groups.delete(command.group);
-        return true;
+        return;
       case "forget": {
         const gone = new Set(command.groupIds);
         for (const lane of [...this.lanes.values()]) {
           if (gone.has(lane.groupId)) this.removeLane(lane);
         }
-        this.positions.forget(command.groupIds);
-        return true;
+        return this.positions.forget(command.groupIds);
       }
       case "adopt":
-        this.positions.adopt(command);
-        return true;
+        return this.positions.adopt(command);
       case "topics":
-        this.members.learn(command);
-        return true;
+        return this.members.learn(command);
       case "adopt_groups":
         this.members.adopt(command);
-        this.onMembers();
-        return true;
+        return this.onMembers();
       case "leap":
         this.members.leap(command);
-        this.transactions.leap();
-    }
-    return true;
-  }
-
-  private work({ lanes }: CommandOf<"work">, context: ApplyContext): void {
-    for (const { lane, changes } of lanes) {
-      const table = this.lanes.get(lane)?.table;
-      for (const change of decodeChanges(changes)) table?.apply(change, context);
+        return this.transactions.leap();
+      case "closed_transactions":
+        return this.transactions.close(command, timeMs);
+      case "close_transactions":
+        for (const { groupId, group, ...kept } of this.heldOffsets.close(command.ended, timeMs)) {
+          this.positions.get(groupId)?.groups.settle(group, kept);
+        }
     }
   }
 
+  /** Does nothing where there is no such group, or where it has the partition. */
   private newLane(lane: Omit<Lane, "number">): void {
+    if (this.groups.get(lane.group)?.lanes.has(lane.groupId) !== false) return;
     this.addLane({ ...lane, number: this.nextLane });
     this.nextLane += 1;
   }
@@ -325,8 +302,6 @@ export class GroupMachine implements StateMachine {
     (this.groups.get(group)!.lanes as Map<string, Lane>).delete(groupId);
   }
 }
-
-type OwnCommand = Exclude<HomeCommand, CommandOf<"move" | "members">>;
 
 const state = t.record({
   nextLane: t.whole,

@@ -1,17 +1,14 @@
 /**
- * What became of transactions, on its way to the partitions and homes that took part. What ends at the
- * same time travels together; each place is told until it knows.
+ * Sends the outcomes of transactions to the partitions and homes that took part: in batches, and
+ * again until each has acknowledged them.
  */
 
-import { type Clock, sleep } from "../../base/clock.ts";
-import { toTrilogError } from "../../base/errors.ts";
+import { sleep } from "../../base/clock.ts";
 import type { Place } from "../protocol/homes.ts";
 import type { EndedTransaction } from "../protocol/transactions.ts";
+import { type HomeLeadership, isOfDeletedTopic } from "./leadership.ts";
 
-export interface MarkersOptions {
-  readonly clock: Clock;
-  /** Whether another leader does this by now. */
-  readonly isOver: () => boolean;
+export interface MarkersOptions extends HomeLeadership {
   /** Rejects where the leader of a place does not know of it yet. */
   readonly close: (place: Place, ended: readonly EndedTransaction[]) => Promise<unknown>;
 }
@@ -26,12 +23,12 @@ interface Marker {
 }
 
 export class Markers {
-  /** By the places' group ids; those without an entry have nothing to hear. */
+  /** By the places' group ids; those without an entry have no pending outcome. */
   private readonly waiting = new Map<string, Marker[]>();
 
   constructor(private readonly options: MarkersOptions) {}
 
-  /** Resolves when the place knows of it, or does not exist any more. */
+  /** Resolves when the place has acknowledged it, or does not exist any more. */
   send(place: Place, ended: EndedTransaction): Promise<void> {
     return new Promise((resolve) => {
       const known = this.waiting.get(place.groupId);
@@ -50,7 +47,7 @@ export class Markers {
       try {
         await close(place, some.map(({ ended }) => ended));
       } catch (thrown) {
-        if (!isGone(thrown)) {
+        if (!isOfDeletedTopic(thrown)) {
           await sleep(clock, PAUSE_MS);
           continue;
         }
@@ -60,11 +57,4 @@ export class Markers {
     }
     this.waiting.delete(place.groupId);
   }
-}
-
-/** Whether the topic was deleted: then there is nobody to be told. */
-function isGone(thrown: unknown): boolean {
-  return ["no_such_topic", "no_such_partition", "topic_replaced"].includes(
-    toTrilogError(thrown).code,
-  );
 }

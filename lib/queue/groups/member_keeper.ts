@@ -4,12 +4,11 @@
  * the cluster has of topics is learnt from them.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import { Chores } from "../../base/chores.ts";
 import { CostlyAnswers } from "../../base/costly_answers.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { TrilogError } from "../../base/errors.ts";
 import { Gatherer } from "../../base/gatherer.ts";
 import { isValidName } from "../../base/limits.ts";
-import type { Logger } from "../../base/logger.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { every, type Repeated, whileNeeded } from "../../base/periodic.ts";
 import { type Call, RpcServer } from "../../consensus/net/rpc.ts";
@@ -28,25 +27,14 @@ import {
   metadataUpdateMethod,
   takenGroupsMethod,
 } from "../protocol/mod.ts";
-import { encodeCommand, type HomeCommand } from "./commands.ts";
-import type { GroupMachine } from "./machine.ts";
+import type { HomeCommand } from "./commands.ts";
+import { type HomeLeadership, replicate } from "./leadership.ts";
+import { idsOf } from "./members.ts";
 import { requireNoWork } from "./work_rules.ts";
 
-export interface MemberKeeperOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly machine: GroupMachine;
-  /** Number of the home, and the epoch of its log. */
-  readonly home: number;
+export interface MemberKeeperOptions extends HomeLeadership {
+  /** That of the home's log. */
   readonly epoch: number;
-  /** Term of the leadership. */
-  readonly term: number;
-  /** Whether another term has begun. */
-  readonly isOver: () => boolean;
-  /** Stamp that an entry would get now. */
-  readonly stampMs: () => number;
-  /** Has a command replicated; gives what the machine answered. */
-  readonly propose: (command: Uint8Array) => Promise<{ answer: Packable }>;
   /** Resolves when the machine is as new as any answer before. */
   readonly barrier: () => Promise<unknown>;
   readonly managers: ManagerRequests;
@@ -58,16 +46,16 @@ const REQUEST_MS = 2_500;
 /** How often topics are looked at for new partitions, while groups have members. */
 const LOOK_MS = 500;
 /**
- * Clients of earlier releases are heard through the managers. Without an answer of these for so long they
- * may be alive, though nothing is heard of them.
+ * Clients of earlier releases send heartbeats through the managers. When these have not answered for
+ * so long, a missing heartbeat proves nothing.
  */
 const CUT_OFF_MS = 2_000;
 /** How often the managers are told that their groups were taken over, and say what they keep. */
 const REPORT_MS = 60_000;
+const DEPOSED = "this broker does not lead the group's home";
 
 export class MemberKeeper {
   private readonly rpc: RpcServer;
-  private readonly leadership: GroupLeadership;
   /** Called when the leadership begins and when it ends. */
   private readonly turns: (() => void)[] = [];
   /** Called when groups have changed. */
@@ -78,9 +66,9 @@ export class MemberKeeper {
   private readonly groups: GroupCoordinator;
   private readonly kafkaGroups: KafkaGroupCoordinator;
   private readonly looks: Repeated;
+  private readonly duty: Chores;
   private preparing: Promise<void> | null = null;
   private isReady = false;
-  private isLooking = false;
   /** Version of the cluster's metadata from which all topics of the home's groups are known. */
   private version = 0;
   /** When managers answered last. */
@@ -91,7 +79,7 @@ export class MemberKeeper {
   constructor(private readonly options: MemberKeeperOptions) {
     const { clock, logger, machine, requireConsume } = options;
     this.rpc = new RpcServer({ clock, logger });
-    this.leadership = this.newLeadership();
+    this.duty = new Chores(logger, "could not look after the groups of a home");
     this.lookups = new Gatherer({
       clock,
       pauseMs: () => 0,
@@ -113,7 +101,7 @@ export class MemberKeeper {
       },
       clock,
       logger,
-      leadership: this.leadership,
+      leadership: this.newLeadership(),
       serve: (method, run, reach) => serve(this.rpc, method, run, reach),
       canBeHeard: () => clock.monotonicMs() - this.answeredMs < CUT_OFF_MS,
       learn: async (topics) => void await this.lookups.add(topics),
@@ -147,7 +135,7 @@ export class MemberKeeper {
     });
   }
 
-  /** The leadership is over: who waits is to ask the next leader. */
+  /** The leadership is over: waiting callers must ask the next leader. */
   stop(): void {
     this.isReady = false;
     this.changed = [];
@@ -166,7 +154,7 @@ export class MemberKeeper {
       },
       onChange: (listener) => void this.turns.push(listener),
       require(act) {
-        if (termOf() === null) throw deposed(act);
+        if (termOf() === null) throw new TrilogError("not_leader", `Cannot ${act}: ${DEPOSED}`);
       },
       run: (command, fields, requestId) => this.run(command, fields, requestId),
       barrier: async (_, consistency) => {
@@ -187,11 +175,8 @@ export class MemberKeeper {
     return decodeAnswer(command, await this.propose({ kind: "members", command: bytes }));
   }
 
-  private async propose(command: HomeCommand): Promise<Packable> {
-    const { propose, term } = this.options;
-    const { answer } = await propose(encodeCommand(command, term));
-    if (answer === false) throw deposed("change groups");
-    return answer;
+  private propose(command: HomeCommand): Promise<Packable> {
+    return replicate(this.options, command, `Cannot change groups: ${DEPOSED}`);
   }
 
   private ready(): Promise<void> {
@@ -244,16 +229,11 @@ export class MemberKeeper {
     const { metadata } = await managers.request(metadataUpdateMethod, request, REQUEST_MS);
     this.answeredMs = clock.monotonicMs();
     if (metadata === null) return;
-    const present = new Map(
-      metadata.topics.map(({ name, partitions }) => [
-        name,
-        partitions.map(({ groupId }) => groupId),
-      ]),
-    );
+    const present = new Map(metadata.topics.map((topic) => [topic.name, idsOf(topic)]));
     const topics = names.map((name) => ({ name, partitions: present.get(name) ?? null }))
       .filter(({ name, partitions }) => {
-        const known = members.topics.get(name)?.partitions.map(({ groupId }) => groupId);
-        return known?.join() !== partitions?.join();
+        const known = members.topics.get(name);
+        return (known && idsOf(known).join()) !== partitions?.join();
       });
     const { version } = metadata;
     if (topics.length > 0) await this.propose({ kind: "topics", version, topics });
@@ -274,19 +254,12 @@ export class MemberKeeper {
 
   private look(): void {
     const { machine: { members }, isOver } = this.options;
-    if (isOver() || this.isLooking) return;
+    if (isOver() || this.duty.isBusy()) return;
     const isDue = this.isReportDue;
     const hasMembers = () =>
       [...members.groups.keys()].some((name) => members.memberCount(name) > 0);
     if (!isDue && !hasMembers()) return;
-    this.isLooking = true;
-    const work = isDue ? this.ready().then(() => this.report()) : this.lookups.add(null);
-    work.catch((thrown: unknown) => {
-      const reason = toTrilogError(thrown).message;
-      this.options.logger.debug("could not look after the groups of a home", { reason });
-    }).finally(() => {
-      this.isLooking = false;
-    });
+    this.duty.begin(() => isDue ? this.ready().then(() => this.report()) : this.lookups.add(null));
   }
 
   /** Has the managers forget what was taken over. */
@@ -296,9 +269,4 @@ export class MemberKeeper {
     this.retentionMs = retentionMs;
     this.reportedMs = clock.monotonicMs();
   }
-}
-
-function deposed(act: string): TrilogError {
-  const state = "this broker does not lead the group's home";
-  return new TrilogError("not_leader", `Cannot ${act}: ${state}`);
 }

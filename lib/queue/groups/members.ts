@@ -1,7 +1,7 @@
 /**
  * MACHINE. Members of the consumer groups of a home, and which partitions they have. The commands are
  * those by which the managers coordinated groups before (`../metadata/group_commands.ts`); the topics are
- * known as far as the home's leader has told.
+ * those that the home's leader has recorded.
  */
 
 import * as t from "../../base/codec.ts";
@@ -27,7 +27,7 @@ const LEAP = 1_000_000;
 
 const commands = new Map(groupCommands.map((command) => [command.name, command]));
 
-/** With what a member moves a position. */
+/** The identity under which a member commits. */
 interface Claimant {
   readonly group: string;
   readonly generation: number;
@@ -93,10 +93,8 @@ export class HomeMembers implements GroupsState {
     }
   }
 
-  /** Counts once: groups have gone on since. */
-  adopt(
-    { isFirst, isLast, generation, groups }: Omit<CommandOf<"adopt_groups">, "kind">,
-  ): void {
+  /** Applied once: a repeat would undo later changes. */
+  adopt({ isFirst, isLast, generation, groups }: Omit<CommandOf<"adopt_groups">, "kind">): void {
     if (this.isWhole) return;
     if (isFirst) {
       this.groups.clear();
@@ -185,10 +183,7 @@ export class HomeMembers implements GroupsState {
       isWhole: this.isWhole,
       epoch: this.epoch,
       version: this.version,
-      topics: sortedValues(this.topics).map(({ name, partitions }) => ({
-        name,
-        partitions: partitions.map(({ groupId }) => groupId),
-      })),
+      topics: sortedValues(this.topics).map((topic) => ({ ...topic, partitions: idsOf(topic) })),
       groups: sortedValues(this.groups).map((group) =>
         encodeMoved(group, this.kafkaGroups.get(group.name) ?? null)
       ),
@@ -205,6 +200,11 @@ export class HomeMembers implements GroupsState {
     members.requests.load(stored.requests);
     return members;
   }
+}
+
+/** Group ids of a topic's partitions. */
+export function idsOf({ partitions }: GroupTopic): string[] {
+  return partitions.map(({ groupId }) => groupId);
 }
 
 const storedMembers = t.record({

@@ -3,13 +3,11 @@
  * before the first answer about it: until then a position is not known, which is not the same as none.
  */
 
-import type { Clock } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { Gatherer } from "../../base/gatherer.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { Place, PositionChange } from "../protocol/homes.ts";
-import { encodeCommand, type HomeCommand } from "./commands.ts";
-import type { GroupMachine } from "./machine.ts";
+import { type HomeLeadership, replicate } from "./leadership.ts";
 
 /** Lists as `GroupTable` and `ConsumerTable` store them. */
 export interface KeptPositions {
@@ -17,13 +15,7 @@ export interface KeptPositions {
   readonly consumers: readonly Packable[];
 }
 
-export interface PositionKeeperOptions {
-  readonly clock: Clock;
-  readonly machine: GroupMachine;
-  /** Term of the leadership. */
-  readonly term: number;
-  /** Has a command replicated; gives what the machine answered. */
-  readonly propose: (command: Uint8Array) => Promise<{ answer: Packable }>;
+export interface PositionKeeperOptions extends HomeLeadership {
   /** What a partition has kept itself of this home's groups and consumers; it keeps no more from now on. */
   readonly kept: (place: Place) => Promise<KeptPositions>;
 }
@@ -32,6 +24,7 @@ export interface PositionKeeperOptions {
 const ADOPTED_AT_ONCE = 100;
 /** Bytes of changes in one entry, roughly. */
 const PORTION_BYTES = 256 * 1024;
+const DEPOSED = "Cannot keep positions: another broker leads the group's home by now";
 
 export class PositionKeeper {
   private readonly takeovers = new Map<string, Promise<void>>();
@@ -42,11 +35,8 @@ export class PositionKeeper {
       clock: options.clock,
       portion: { most: PORTION_BYTES, sizeOf: ({ command }) => command.length },
       run: async (together) => {
-        const changes = together.map(({ place: { groupId }, ...change }) => ({
-          groupId,
-          ...change,
-        }));
-        return await this.run({ kind: "move", changes }) as readonly Packable[];
+        const changes = together.map((change) => ({ ...change, groupId: change.place.groupId }));
+        return await replicate(options, { kind: "move", changes }, DEPOSED) as readonly Packable[];
       },
     });
   }
@@ -78,7 +68,7 @@ export class PositionKeeper {
 
   /** The partitions do not exist any more. */
   async forget(groupIds: readonly string[]): Promise<void> {
-    await this.run({ kind: "forget", groupIds });
+    await replicate(this.options, { kind: "forget", groupIds }, DEPOSED);
   }
 
   private async takeOver(place: Place): Promise<void> {
@@ -87,16 +77,8 @@ export class PositionKeeper {
     for (let part = 0; part <= last; part += 1) {
       const own = (list: readonly Packable[]) =>
         list.slice(part * ADOPTED_AT_ONCE, (part + 1) * ADOPTED_AT_ONCE);
-      const kept = { groups: own(groups), consumers: own(consumers) };
-      await this.run({ kind: "adopt", ...place, part, isLast: part === last, ...kept });
+      const kept = { groups: own(groups), consumers: own(consumers), isLast: part === last };
+      await replicate(this.options, { kind: "adopt", ...place, part, ...kept }, DEPOSED);
     }
-  }
-
-  private async run(command: HomeCommand): Promise<Packable> {
-    const { propose, term } = this.options;
-    const { answer } = await propose(encodeCommand(command, term));
-    if (answer !== false) return answer;
-    const state = "another broker leads the group's home by now";
-    throw new TrilogError("not_leader", `Cannot keep positions: ${state}`);
   }
 }

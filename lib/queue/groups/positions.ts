@@ -35,8 +35,8 @@ export class HomePositions {
     for (const partition of this.partitions.values()) if (partition.isWhole) yield partition;
   }
 
-  /** Groups and consumers that have come to any partition of this one's topic. */
-  comersTo(groupId: string): { readonly groups: string[]; readonly consumers: number[] } {
+  /** Groups and consumers with a position in any partition of this one's topic. */
+  readersOfTopic(groupId: string): { readonly groups: string[]; readonly consumers: number[] } {
     const isOfTopic = isBeside(groupId);
     const known = [...this.all()].filter((partition) => isOfTopic(partition.groupId));
     const groups = known.flatMap(({ groups }) => [...groups.generations()].map(([name]) => name));
@@ -44,16 +44,14 @@ export class HomePositions {
     return { groups: [...new Set(groups)], consumers: [...new Set(consumers)] };
   }
 
-  /** Counts once: what was taken over has gone on since. */
+  /** Applied once: a repeat would undo later commits. */
   adopt({ groups, consumers, part, isLast, ...place }: CommandOf<"adopt">): void {
     const known = this.partitions.get(place.groupId);
     if (known?.isWhole || (part > 0 && known === undefined)) return;
     const tables = part > 0 ? known! : { groups: new GroupTable(), consumers: new ConsumerTable() };
     tables.groups.add(groups);
     tables.consumers.add(consumers);
-    const { groups: ofGroups, consumers: ofConsumers } = tables;
-    const partition = { ...place, groups: ofGroups, consumers: ofConsumers, isWhole: isLast };
-    this.partitions.set(place.groupId, partition);
+    this.partitions.set(place.groupId, { ...tables, ...place, isWhole: isLast });
   }
 
   /** Answers as the partition itself did; null where it is not known here. */
@@ -99,9 +97,8 @@ export class HomePositions {
 
   static restore(packed: Packable): HomePositions {
     const positions = new HomePositions();
-    for (
-      const { groups, consumers, ...partition } of storedPartitions.decode(packed, "positions")
-    ) {
+    const stored = storedPartitions.decode(packed, "positions");
+    for (const { groups, consumers, ...partition } of stored) {
       positions.partitions.set(partition.groupId, {
         ...partition,
         groups: GroupTable.restore(groups),

@@ -146,11 +146,8 @@ export class SpanMap {
     if (first >= last) return;
     let place = this.chunkAt(first);
     let at = placeIn(this.chunks[place], first);
-    let open = {
-      from: first,
-      tag: this.chunks[place].tags[at],
-      mark: this.chunks[place].marks[at],
-    };
+    const { tags, marks } = this.chunks[place];
+    let open = { from: first, tag: tags[at], mark: marks[at] };
     for (;; at += 1) {
       if (at === this.chunks[place].size) {
         place += 1;

@@ -4,7 +4,6 @@
  */
 
 import { Changes } from "../../base/changes.ts";
-import type { Clock } from "../../base/clock.ts";
 import { errorToWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { every, type Repeated, whileNeeded } from "../../base/periodic.ts";
@@ -12,43 +11,32 @@ import type { Random } from "../../base/prng.ts";
 import { KAFKA_PRODUCERS_FROM } from "../batch/batch_header.ts";
 import { encodeCommand as encodeClaim, groupAnswer } from "../partition/commands.ts";
 import type { Place } from "../protocol/homes.ts";
-import type {
-  KeepOffsetsRequest,
-  ProducerIdentity,
-  TransactionalOffset,
+import {
+  type KeepOffsetsRequest,
+  LONGEST_TRANSACTION_MS,
+  type ProducerIdentity,
+  type TransactionalOffset,
 } from "../protocol/transactional_ids.ts";
 import type { EndedTransaction } from "../protocol/transactions.ts";
 import { HOMES } from "../protocol/work.ts";
-import { type CommandOf, encodeCommand, type HomeCommand } from "./commands.ts";
+import { type CommandOf, type HomeCommand } from "./commands.ts";
 import { heldAnswer } from "./held_offsets.ts";
-import { LostEnds, type LostEndsOptions } from "./lost_ends.ts";
-import type { GroupMachine } from "./machine.ts";
+import { replicate } from "./leadership.ts";
 import { Markers, type MarkersOptions } from "./markers.ts";
 import { KAFKA_MEMBERS } from "./members.ts";
 import { identityAnswer, type Transaction, undecided } from "./transactions.ts";
 
 export interface TransactionKeeperOptions extends MarkersOptions {
-  readonly clock: Clock;
   readonly random: Random;
-  readonly machine: GroupMachine;
-  /** Number of the home. */
-  readonly home: number;
-  /** Term of the leadership. */
-  readonly term: number;
-  /** Stamp that an entry would get now. */
-  readonly stampMs: () => number;
-  /** Has a command replicated; gives what the machine answered. */
-  readonly propose: (command: Uint8Array) => Promise<{ answer: Packable }>;
   /** Resolves when the home has the partition's positions. */
   readonly know: (place: Place) => Promise<void>;
-  readonly outcomeOf: LostEndsOptions["outcomeOf"];
+  /** Asks the producer's coordinator; null: the home takes part in an open transaction. */
+  readonly outcomeOf: (producer: ProducerIdentity) => Promise<EndedTransaction | null>;
 }
 
 type Begin = Pick<CommandOf<"begin_producer">, "id" | "user" | "timeoutMs" | "former">;
-type End = Pick<
-  CommandOf<"end_transaction">,
-  "id" | "producerId" | "producerEpoch" | "commit"
->;
+type End = ProducerIdentity & Pick<CommandOf<"end_transaction">, "id" | "commit">;
+type Hold = ProducerIdentity & Pick<KeepOffsetsRequest, "group" | "offsets">;
 
 /** How long a request waits for the end of the last transaction. */
 const HOLD_MS = 1_000;
@@ -58,7 +46,8 @@ const NOTED_AT_ONCE = 1_000;
 
 export class TransactionKeeper {
   private readonly markers: Markers;
-  private readonly lostEnds: LostEnds;
+  /** By producer with held offsets: since when this leader has seen no new offset of it. */
+  private silentSince = new Map<number, number>();
   /** Ids whose last transaction is being closed, with the entries that ended it. */
   private readonly closing = new Map<string, number>();
   /** The same where all participants have the outcome, and no entry records that yet. */
@@ -69,10 +58,8 @@ export class TransactionKeeper {
   private isNoting = false;
 
   constructor(private readonly options: TransactionKeeperOptions) {
-    const { clock, machine, stampMs, outcomeOf } = options;
+    const { clock, machine, stampMs } = options;
     this.markers = new Markers(options);
-    const holders = () => machine.heldOffsets.producers;
-    this.lostEnds = new LostEnds({ holders, outcomeOf, close: (ended) => this.close(ended) });
     this.changes = new Changes(clock);
     this.beganMs = stampMs();
     const isBusy = () => this.closed.size > 0 || machine.transactions.unfinished.length > 0;
@@ -118,14 +105,10 @@ export class TransactionKeeper {
   }
 
   /** Keeps offsets until a transaction is committed; gives the refusals, in their order. */
-  async hold(
-    { group, offsets, producerId, producerEpoch }: Pick<
-      KeepOffsetsRequest,
-      "group" | "offsets" | "producerId" | "producerEpoch"
-    >,
-  ): Promise<Packable[]> {
+  async hold({ group, offsets, producerId, producerEpoch }: Hold): Promise<Packable[]> {
     const { machine: { heldOffsets }, know, outcomeOf } = this.options;
-    this.lostEnds.hear(producerId);
+    // An answer that is under way may be about the producer's previous transaction.
+    this.silentSince.delete(producerId);
     await Promise.all(offsets.map(({ place }) => know(place)));
     const producer = { producerId, producerEpoch };
     const known = heldOffsets.decisionOf(producerId);
@@ -133,14 +116,8 @@ export class TransactionKeeper {
       const state = `no transaction of producer ${producerId} is open that the group takes part in`;
       throw new TrilogError("no_transaction", `Cannot keep offsets of group ${group}: ${state}`);
     }
-    const held = offsets.map((offset) => claimed(group, offset));
-    const answer = await this.run({
-      kind: "hold_offsets",
-      ...producer,
-      known,
-      group,
-      offsets: held,
-    });
+    const held = { known, group, offsets: offsets.map((offset) => claimed(group, offset)) };
+    const answer = await this.run({ kind: "hold_offsets", ...producer, ...held });
     return heldAnswer.decode(answer).map(refusalOf);
   }
 
@@ -184,7 +161,7 @@ export class TransactionKeeper {
     const { machine: { transactions }, isOver, stampMs } = this.options;
     if (isOver()) return;
     const nowMs = stampMs();
-    this.lostEnds.look(nowMs);
+    this.findLostEnds(nowMs);
     for (const transaction of transactions.unfinished) {
       const { state, sinceMs, timeoutMs } = transaction;
       // After a change of the leader the time counts anew: the program may not have found this one.
@@ -195,6 +172,28 @@ export class TransactionKeeper {
       else this.tell(transaction);
     }
     if (this.closed.size > 0 && !this.isNoting) void this.note();
+  }
+
+  /**
+   * Asks about offsets that were held for long. A recovery with loss, of this home or the
+   * coordinator's, may have lost the end of their transaction, and the group would wait for ever.
+   */
+  private findLostEnds(nowMs: number): void {
+    const before = this.silentSince;
+    this.silentSince = new Map();
+    for (const producer of this.options.machine.heldOffsets.producers) {
+      const sinceMs = before.get(producer.producerId) ?? nowMs;
+      this.silentSince.set(producer.producerId, sinceMs);
+      // What fails is asked again at the next check.
+      if (nowMs - sinceMs > LONGEST_TRANSACTION_MS) this.ask(producer, sinceMs).catch(() => {});
+    }
+  }
+
+  private async ask(producer: ProducerIdentity, sinceMs: number): Promise<void> {
+    const ended = await this.options.outcomeOf(producer);
+    // No await between this check and the proposal.
+    const isSilent = this.silentSince.get(producer.producerId) === sinceMs;
+    if (ended !== null && isSilent) await this.close([ended]);
   }
 
   private async note(): Promise<void> {
@@ -221,12 +220,9 @@ export class TransactionKeeper {
     return identityAnswer.decode(await this.run(command));
   }
 
-  private async run(command: HomeCommand): Promise<Packable> {
-    const { propose, term } = this.options;
-    const { answer } = await propose(encodeCommand(command, term));
-    if (answer !== false) return answer;
-    const state = "another broker leads their home by now";
-    throw new TrilogError("not_leader", `Cannot change transactions: ${state}`);
+  private run(command: HomeCommand): Promise<Packable> {
+    const deposed = "Cannot change transactions: another broker leads their home by now";
+    return replicate(this.options, command, deposed);
   }
 }
 

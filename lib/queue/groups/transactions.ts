@@ -1,6 +1,6 @@
 /**
- * MACHINE. The transactional ids of a home, and what became of their last transactions. `DESIGN.md` has
- * the states. The home's leader says when a transaction is closed everywhere: no other one begins before.
+ * MACHINE. The transactional ids of a home, and the outcomes of their last transactions. `DESIGN.md`
+ * has the states. An id's next transaction begins when all participants have the last outcome.
  */
 
 import * as t from "../../base/codec.ts";
@@ -29,9 +29,9 @@ const stored = t.record({
   state: t.word("idle", "open", "ended"),
   /** Stamp at which it got into this state. */
   sinceMs: t.whole,
-  /** Who takes part; none while it is idle. */
+  /** The participants; none while it is idle. */
   places: t.list(place),
-  /** Of the last transaction: what those who take part are told. */
+  /** The outcome of the last transaction. */
   ended: t.nullable(ended),
 });
 /** Never changed in place. */
@@ -58,7 +58,7 @@ export class TransactionTable {
     return this.ids.values();
   }
 
-  /** Those that are open, or that not all know the end of. */
+  /** Those that are open, or whose outcome some participant lacks. */
   get unfinished(): readonly Transaction[] {
     return [...this.unfinishedIds].map((id) => this.ids.get(id)!);
   }
@@ -157,7 +157,7 @@ export class TransactionTable {
     return next;
   }
 
-  /** All who took part know of it. */
+  /** All participants have these outcomes. */
   close({ closed }: CommandOf<"closed_transactions">, timeMs: number): void {
     for (const { id, index } of closed) {
       const known = this.ids.get(id);
@@ -210,7 +210,10 @@ export class TransactionTable {
 
   private require(id: string, asker: ProducerIdentity): Transaction {
     const known = this.ids.get(id);
-    if (known === undefined) throw unknown(id);
+    if (known === undefined) {
+      const state = "the id is not known, or was not used for a long time: begin anew";
+      throw new TrilogError("no_such_producer", `Cannot go on as ${id}: ${state}`);
+    }
     if (isSame(known, asker)) return known;
     throw fenced(id, asker);
   }
@@ -227,7 +230,7 @@ export class TransactionTable {
   }
 }
 
-/** Whether all who took part in the last transaction know what became of it. */
+/** Whether all participants of the last transaction have its outcome. */
 function isOver(known: Transaction | undefined, closed: number | null): boolean {
   if (known === undefined || known.state === "idle") return true;
   return known.state === "ended" && known.ended?.decision.index === closed;
@@ -252,11 +255,6 @@ function fenced(id: string, { producerEpoch }: ProducerIdentity): TrilogError {
   const state = `epoch ${producerEpoch} is over: another program has taken the id, or its ` +
     "transaction was open for too long and was aborted";
   return new TrilogError("producer_fenced", `Cannot go on as ${id}: ${state}`);
-}
-
-function unknown(id: string): TrilogError {
-  const state = "the id is not known, or was not used for a long time: begin anew";
-  return new TrilogError("no_such_producer", `Cannot go on as ${id}: ${state}`);
 }
 
 export function undecided(id: string): TrilogError {

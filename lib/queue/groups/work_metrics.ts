@@ -1,25 +1,25 @@
 /** What a broker shows of the work groups whose homes it leads. */
 
-import type { MetricFamily, Sample } from "../../base/metrics.ts";
+import type { MetricFamily, MetricType, Sample } from "../../base/metrics.ts";
 import type { WorkGroup } from "./machine.ts";
 import type { WorkTable } from "./work_table.ts";
 
 /** Groups that one broker shows; there may be many. */
 const MOST_GROUPS = 250;
 
-/** `stampMs`: the present one of the group's home. */
-export function workFamilies(
-  groups: Iterable<
-    { readonly group: WorkGroup; readonly workers: number; readonly stampMs: number }
-  >,
-): MetricFamily[] {
+interface ShownGroup {
+  readonly group: WorkGroup;
+  readonly workers: number;
+  /** The present one of the group's home. */
+  readonly stampMs: number;
+}
+
+export function workFamilies(groups: readonly ShownGroup[]): MetricFamily[] {
   const jobs: Sample[] = [];
   const finished: Sample[] = [];
   const lost: Sample[] = [];
   const workersOf: Sample[] = [];
-  for (
-    const { group: { name, lanes }, workers, stampMs } of Iterator.from(groups).take(MOST_GROUPS)
-  ) {
+  for (const { group: { name, lanes }, workers, stampMs } of groups.slice(0, MOST_GROUPS)) {
     const labels = ["group", name];
     const sum = (count: (table: WorkTable) => number) =>
       [...lanes.values()].reduce((total, { table }) => total + count(table), 0);
@@ -38,16 +38,14 @@ export function workFamilies(
     workersOf.push({ suffix: "", labels, value: workers });
   }
   if (jobs.length === 0) return [];
-  const gauge = (name: string, help: string, samples: Sample[]): MetricFamily => ({
-    name: `trilog_work_${name}`,
-    type: "gauge",
-    help,
-    samples,
-  });
+  const family = (name: string, type: MetricType, help: string, samples: Sample[]) => {
+    return { name: `trilog_work_${name}`, type, help, samples };
+  };
+  const open = "Jobs that were handed out or put off, and are not finished, by state.";
   return [
-    gauge("jobs", "Jobs that were handed out or put off, and are not finished, by state.", jobs),
-    { ...gauge("finished_jobs_total", "Jobs finished.", finished), type: "counter" },
-    { ...gauge("lost_jobs_total", "Jobs that retention took.", lost), type: "counter" },
-    gauge("workers", "Workers that the group's home hears.", workersOf),
+    family("jobs", "gauge", open, jobs),
+    family("finished_jobs_total", "counter", "Jobs finished.", finished),
+    family("lost_jobs_total", "counter", "Jobs that retention took.", lost),
+    family("workers", "gauge", "Workers that the group's home hears.", workersOf),
   ];
 }

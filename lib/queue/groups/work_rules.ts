@@ -58,16 +58,12 @@ export function later(nowMs: number, pauseMs: number): number {
   return Math.ceil((nowMs + pauseMs) / grain) * grain;
 }
 
-/** What becomes of a job with this outcome; null: the job is in other hands, and the word is void. */
+/** What becomes of a job with this outcome; null: the delivery is over, and its outcome is ignored. */
 export function fateOf(
   outcome: Outcome,
   job: Jobs | null,
   delivery: number,
-  { settings, nowMs, pauseMs }: {
-    readonly settings: WorkSettings;
-    readonly nowMs: number;
-    readonly pauseMs: number | null;
-  },
+  { settings, nowMs, pauseMs }: { settings: WorkSettings; nowMs: number; pauseMs: number | null },
 ): Pick<Change, "kind" | "delivery" | "untilMs"> | null {
   if (job === null || job.state === "finished") return null;
   if (outcome === "done") return { kind: "finish", delivery: 0, untilMs: 0 };

@@ -1,8 +1,8 @@
 /**
  * MACHINE. How far a work group has come in one partition: the first offset that is open, the next
  * one that was never handed out, and what is known of the jobs between them. What lies beyond costs
- * nothing. The leader decides what is handed out and when; the table checks that a worker's word is
- * about the delivery that it had.
+ * nothing. The leader decides what is handed out and when; the table checks that a worker's outcome
+ * is of the present delivery.
  */
 
 import * as t from "../../base/codec.ts";
@@ -13,7 +13,7 @@ import type { Change } from "./changes.ts";
 import { type Span, SpanMap } from "./span_map.ts";
 
 /** By number in stored tables: never change the order. */
-const STATES = ["finished", "waiting", "taken", "dead"] as const;
+export const STATES = ["finished", "waiting", "taken", "dead"] as const;
 export type JobState = typeof STATES[number];
 
 /** They take 20 to 40 MB on each replica. */
@@ -39,13 +39,19 @@ export interface ChangePlace {
   readonly timeMs: number;
 }
 
+type SavedTable = Omit<SavedLane, "topic" | "partition">;
+
 export class WorkTable {
   private readonly jobs: SpanMap;
   /** Open jobs by state; under `finished` all that ever were. */
   private readonly counts: Record<JobState, number>;
   /** Messages that were gone before their work was done. */
-  private lostCount: number;
-  private letterCount: number;
+  lost: number;
+  /**
+   * Partitions that the copies of dead jobs are spread over; 0: not noted yet. It stays while any job is
+   * dead, so that a copy that is sent again goes where the first went, also when the topic has grown.
+   */
+  letterPartitions: number;
 
   private constructor(stored: StoredTable) {
     this.jobs = new SpanMap(stored.first);
@@ -56,23 +62,17 @@ export class WorkTable {
       this.jobs.append(to, tagOf(state, tries), mark);
     }
     this.counts.finished = finished;
-    this.lostCount = lost;
-    this.letterCount = stored.letterPartitions;
+    this.lost = lost;
+    this.letterPartitions = stored.letterPartitions;
   }
 
   /** A group that begins at an offset. */
   static beginAt(first: number): WorkTable {
-    return new WorkTable({
-      first,
-      finished: 0,
-      lost: 0,
-      jobs: new Uint8Array(0),
-      letterPartitions: 0,
-    });
+    return WorkTable.of({ first, finished: 0, lost: 0, jobs: [] });
   }
 
   /** One that goes on where a backup was made. */
-  static of({ first, finished, lost, jobs }: SavedLane): WorkTable {
+  static of({ first, finished, lost, jobs }: SavedTable): WorkTable {
     const map = new SpanMap(first);
     for (const { count, state, tries, stampMs } of jobs) {
       if (count > 0) map.append(map.to + count, tagOf(state, tries), stampMs);
@@ -81,7 +81,7 @@ export class WorkTable {
   }
 
   /** What {@link of} needs. */
-  save(): Pick<SavedLane, "first" | "finished" | "lost" | "jobs"> {
+  save(): SavedTable {
     const jobs = [...this.list()].map(({ from, to, state, tries, mark }) => {
       const count = to - from;
       // Whether it gets done is not known: the try does not count.
@@ -102,21 +102,8 @@ export class WorkTable {
     return this.jobs.to;
   }
 
-  /** Jobs that were lost. */
-  get lost(): number {
-    return this.lostCount;
-  }
-
-  /**
-   * Partitions that the copies of dead jobs are spread over; 0: not noted yet. It stays while any job is
-   * dead, so that a copy that is sent again goes where the first went, also when the topic has grown.
-   */
-  get letterPartitions(): number {
-    return this.letterCount;
-  }
-
   noteLetterPartitions(count: number): void {
-    if (this.counts.dead > 0) this.letterCount ||= count;
+    if (this.counts.dead > 0) this.letterPartitions ||= count;
   }
 
   /** How many jobs are in a state; of `finished` all that ever were. */
@@ -156,7 +143,7 @@ export class WorkTable {
     for (const span of this.jobs.spans(from, to)) yield jobsOf(span);
   }
 
-  /** Changes what it may; a change of jobs in other hands, or of finished ones, does nothing. */
+  /** Changes what it may; a change of an earlier delivery, or of finished jobs, does nothing. */
   apply(change: Change, { index, timeMs }: ChangePlace): void {
     const { kind, from, to, delivery, untilMs } = change;
     if (from <= this.next && to > this.next) this.reach(to);
@@ -173,21 +160,16 @@ export class WorkTable {
       if (kind === "defer" && state === "waiting") this.set(jobs, "waiting", tries, untilMs);
       if (kind === "revive" && state === "dead") this.set(jobs, "waiting", 0, 0);
     }
-    if (this.counts.dead === 0) this.letterCount = 0;
+    if (this.counts.dead === 0) this.letterPartitions = 0;
     const [head] = this.jobs.spans();
     if (head !== undefined && jobsOf(head).state === "finished") this.jobs.dropBefore(head.to);
   }
 
   /** Canonical: equal tables give equal bytes. */
   store(): Packable {
-    const { first, counts: { finished }, lostCount: lost, letterPartitions } = this;
-    return storedTable.encode({
-      first,
-      finished,
-      lost,
-      jobs: writeJobs(this.jobs),
-      letterPartitions,
-    });
+    const { first, counts: { finished }, lost, letterPartitions } = this;
+    const jobs = writeJobs(this.jobs);
+    return storedTable.encode({ first, finished, lost, jobs, letterPartitions });
   }
 
   /** The table that `store` described; throws `malformed`. */
@@ -211,7 +193,7 @@ export class WorkTable {
   private lose(jobs: Jobs, messages: 0 | 1): void {
     this.set(jobs, "finished", 0, 0);
     this.counts.finished -= jobs.to - jobs.from;
-    this.lostCount += (jobs.to - jobs.from) * messages;
+    this.lost += (jobs.to - jobs.from) * messages;
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * Which worker has which jobs, as far as this leader knows. Leases are here and not in the log, so that
  * to renew one writes nothing. A new leader gives all jobs that are out a whole new lease: workers
- * that live say what they hold, the other jobs lapse.
+ * that live report what they hold, the other leases expire.
  */
 
 import type { BatchRecord } from "../batch/batch_reader.ts";
@@ -16,7 +16,7 @@ export interface Held extends Delivery {
 
 export class Worker {
   heardMs = 0;
-  /** It said so: a call that still waits for jobs gets none. */
+  /** It has left the group: a call that still waits for jobs gets none. */
   hasLeft = false;
   /** By lane and offset. */
   readonly jobs = new Map<string, Held>();
@@ -47,10 +47,6 @@ export class Workers {
   /** Who has a job, by lane and offset. */
   private readonly owners = new Map<string, Worker>();
 
-  get(id: string): Worker | undefined {
-    return this.workers.get(id);
-  }
-
   of(group: string): Worker[] {
     return [...this.workers.values()].filter((worker) => worker.group === group);
   }
@@ -67,10 +63,10 @@ export class Workers {
     return worker;
   }
 
-  /** To a worker that was taken for silent while it waited for jobs, too: it is known again. */
+  /** A worker whose lease expired while it waited for jobs is registered again. */
   gives(
     receiver: Worker,
-    { lane, offset, delivery }: Delivery | WorkJob,
+    { lane, offset, delivery }: Delivery,
     sinceMs: number,
     turn: number,
   ): void {
@@ -82,7 +78,7 @@ export class Workers {
     worker.jobs.set(key, { lane, offset, delivery, sinceMs, turn });
   }
 
-  /** A job is in no worker's hands any more. */
+  /** No worker holds the job any more. */
   takes(job: Pick<Delivery, "lane" | "offset">): void {
     const key = keyOf(job);
     this.owners.get(key)?.jobs.delete(key);

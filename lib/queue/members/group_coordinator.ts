@@ -106,7 +106,11 @@ export class GroupCoordinator {
 
   constructor(private readonly options: GroupCoordinatorOptions) {
     const { machine, clock, leadership } = options;
-    this.joins = this.newJoins();
+    this.joins = new Gatherer({
+      clock,
+      pauseMs: (joins) => this.pauseFor(joins.map(({ fields }) => fields.group)),
+      run: (joins) => this.joinAll(joins),
+    });
     this.leaves = this.gathered(
       (leaves) => this.pauseFor(leaves.map(({ group }) => group)),
       (members) => leadership.run(leaveMembers, { members }),
@@ -184,8 +188,7 @@ export class GroupCoordinator {
   ): Promise<void> {
     const isKnown = wanted.length === 0 && this.isMember(group, member);
     if (!isKnown) await this.options.leadership.barrier(call);
-    const { members } = this.options.machine.state.groups.get(group) ?? { members: [] };
-    const topics = members
+    const topics = this.membersOf(group)
       .filter((one) => one.id === member || (instance !== null && one.instance === instance))
       .flatMap((one) => one.topics);
     for (const topic of [...wanted, ...topics]) this.options.requireConsume(call, topic);
@@ -229,37 +232,21 @@ export class GroupCoordinator {
     const bytes = this.memory.bytesOf(state.groups.get(group)) + sizeOf(request);
     if (this.memory.hasRoom(state, state.groups, group, bytes)) return;
     const where = state.groupsShare === 1 ? "the managers have" : "its home has";
-    throw new TrilogError(
-      "too_many_groups",
-      `Cannot join group ${group}: ${where} no memory for more members of groups`,
-    );
+    const message = `Cannot join group ${group}: ${where} no memory for more members of groups`;
+    throw new TrilogError("too_many_groups", message);
   }
 
   /** Members of a large group come in batches: each division of its partitions has its price. */
-  private newJoins(): Gatherer<Joining, Refusal | null> {
-    const { clock, leadership } = this.options;
-    return new Gatherer<Joining, Refusal | null>({
-      clock,
-      pauseMs: (joins) => this.pauseFor(joins.map(({ fields }) => fields.group)),
-      run: async (joins) => {
-        const refusals = new Map<Joining, Refusal | null>();
-        for (const portion of this.joinsInPortions(joins)) {
-          const answer = await leadership.run(joinMembers, { joins: portion });
-          portion.forEach((joining, at) => refusals.set(joining, answer.refusals[at]));
-        }
-        return joins.map((joining) => refusals.get(joining)!);
-      },
-    });
-  }
-
-  private joinsInPortions(joins: readonly Joining[]): Joining[][] {
-    const { topics } = this.options.machine.state;
-    const sizeOf = (topic: string) => topics.get(topic)?.partitions.length ?? 0;
-    return portionsOf(
-      joins,
-      ({ fields }) => fields.group,
-      ({ fields }) => fields.topics.reduce((sum, topic) => sum + sizeOf(topic), 0),
-    );
+  private async joinAll(joins: readonly Joining[]): Promise<(Refusal | null)[]> {
+    const { machine: { state: { topics } }, leadership } = this.options;
+    const partitionsOf = ({ fields }: Joining) =>
+      fields.topics.reduce((sum, topic) => sum + (topics.get(topic)?.partitions.length ?? 0), 0);
+    const refusals = new Map<Joining, Refusal | null>();
+    for (const portion of portionsOf(joins, ({ fields }) => fields.group, partitionsOf)) {
+      const answer = await leadership.run(joinMembers, { joins: portion });
+      portion.forEach((joining, at) => refusals.set(joining, answer.refusals[at]));
+    }
+    return joins.map((joining) => refusals.get(joining)!);
   }
 
   /** Changes of present members: they leave, are expelled, or release partitions. */
@@ -290,12 +277,8 @@ export class GroupCoordinator {
 
   /** The larger a group, the longer its changes are gathered: a millisecond for each member. */
   private pauseFor(groups: readonly string[]): number {
-    const { state } = this.options.machine;
     // Spread into arguments, the changes that clients have sent meanwhile may not fit on the stack.
-    const largest = groups.reduce(
-      (most, group) => Math.max(most, state.groups.get(group)?.members.length ?? 0),
-      0,
-    );
+    const largest = groups.reduce((most, group) => Math.max(most, this.membersOf(group).length), 0);
     return Math.min(250, largest);
   }
 
@@ -363,11 +346,7 @@ export class GroupCoordinator {
     leadership.require("describe group");
     await leadership.barrier(call);
     await costly.turn(call);
-    const group = machine.state.groups.get(groupName);
-    if (group === undefined) {
-      const message = `Cannot describe group ${groupName}: there is no such group`;
-      throw new TrilogError("no_such_group", message);
-    }
+    const group = requireGroup(machine.state, "describe", groupName);
     return descriptionView(machine.state, group, (member) => {
       const heardMs = this.liveness.lastHeardMs(groupName, member) ??
         kafkaMembers.lastHeardMs(groupName, member);
@@ -379,9 +358,12 @@ export class GroupCoordinator {
     });
   }
 
+  private membersOf(group: string): ConsumerGroup["members"] {
+    return this.options.machine.state.groups.get(group)?.members ?? [];
+  }
+
   private isMember(group: string, member: string): boolean {
-    const { members } = this.options.machine.state.groups.get(group) ?? { members: [] };
-    return members.some(({ id }) => id === member);
+    return this.membersOf(group).some(({ id }) => id === member);
   }
 
   private requireMember({ group: groupName, member, instance }: Heartbeat) {

@@ -13,36 +13,40 @@ export interface LivingGroup {
   readonly members: readonly { readonly id: string; readonly sessionTimeoutMs: number }[];
 }
 
+interface Watched {
+  /** When it was last heard or, before that, first waited for. */
+  sinceMs: number;
+  readonly isHeard: boolean;
+  /** Address that it was heard from; null: not known. */
+  readonly host: string | null;
+}
+
 export class GroupLiveness {
-  /** When each member was last heard or, before that, first waited for; by group, by member. */
-  private readonly sinceMs = new Map<string, Map<string, number>>();
-  /** Where those that were heard are, by `GROUP MEMBER`; null: not known. */
-  private readonly hosts = new Map<string, string | null>();
+  /** By group, by member. */
+  private readonly groups = new Map<string, Map<string, Watched>>();
   private judgedMs: number | null = null;
 
   /** `lookEveryMs`: how often {@link judge} is called; a longer gap is sleep. */
   constructor(private readonly lookEveryMs: number) {}
 
   reset(): void {
-    this.sinceMs.clear();
-    this.hosts.clear();
+    this.groups.clear();
     this.judgedMs = null;
   }
 
-  /** `host`: address that the member was heard from. */
   heard(group: string, member: string, nowMs: number, host: string | null = null): void {
-    this.membersOf(group).set(member, nowMs);
-    this.hosts.set(`${group} ${member}`, host);
+    const members = this.groups.get(group) ?? new Map<string, Watched>();
+    this.groups.set(group, members.set(member, { sinceMs: nowMs, isHeard: true, host }));
   }
 
   hostOf(group: string, member: string): string | null {
-    return this.hosts.get(`${group} ${member}`) ?? null;
+    return this.groups.get(group)?.get(member)?.host ?? null;
   }
 
   /** Monotonic time at which a member was last heard in this leadership, or null. */
   lastHeardMs(group: string, member: string): number | null {
-    if (!this.hosts.has(`${group} ${member}`)) return null;
-    return this.sinceMs.get(group)?.get(member) ?? null;
+    const watched = this.groups.get(group)?.get(member);
+    return watched?.isHeard ? watched.sinceMs : null;
   }
 
   /** The members to expel now. Former members are forgotten. */
@@ -51,43 +55,22 @@ export class GroupLiveness {
     // A busy process looks late: heartbeats wait for it then, and are not late themselves.
     const asleepMs = Math.max(0, gapMs - this.lookEveryMs);
     this.judgedMs = nowMs;
-    for (const group of this.sinceMs.keys()) {
-      if (!groups.has(group)) this.forget(group);
+    for (const group of this.groups.keys()) {
+      if (!groups.get(group)?.members.length) this.groups.delete(group);
     }
-    return [...groups.values()].flatMap((group) => this.judgeGroup(group, nowMs, asleepMs));
-  }
-
-  private judgeGroup(
-    { name: group, members }: LivingGroup,
-    nowMs: number,
-    asleepMs: number,
-  ): GroupMemberName[] {
-    if (members.length === 0) {
-      this.forget(group);
-      return [];
+    const silent: GroupMemberName[] = [];
+    for (const { name: group, members } of groups.values()) {
+      if (members.length === 0) continue;
+      const before = this.groups.get(group);
+      const present = new Map<string, Watched>();
+      this.groups.set(group, present);
+      for (const { id: member, sessionTimeoutMs } of members) {
+        const watched = before?.get(member) ?? { sinceMs: nowMs, isHeard: false, host: null };
+        watched.sinceMs = Math.min(nowMs, watched.sinceMs + asleepMs);
+        present.set(member, watched);
+        if (nowMs - watched.sinceMs >= sessionTimeoutMs) silent.push({ group, member });
+      }
     }
-    const known = this.membersOf(group);
-    const present = new Set(members.map(({ id }) => id));
-    for (const member of known.keys()) if (!present.has(member)) this.forget(group, member);
-    return members.flatMap(({ id: member, sessionTimeoutMs }) => {
-      const sinceMs = Math.min(nowMs, (known.get(member) ?? nowMs) + asleepMs);
-      known.set(member, sinceMs);
-      return nowMs - sinceMs >= sessionTimeoutMs ? [{ group, member }] : [];
-    });
-  }
-
-  private forget(group: string, member?: string): void {
-    const known = this.sinceMs.get(group);
-    for (const one of member === undefined ? known?.keys() ?? [] : [member]) {
-      known?.delete(one);
-      this.hosts.delete(`${group} ${one}`);
-    }
-    if (known?.size === 0) this.sinceMs.delete(group);
-  }
-
-  private membersOf(group: string): Map<string, number> {
-    const known = this.sinceMs.get(group) ?? new Map<string, number>();
-    this.sinceMs.set(group, known);
-    return known;
+    return silent;
   }
 }

@@ -109,11 +109,8 @@ export class KafkaGroupCoordinator {
   /** Whether it takes long to describe these groups, or all. */
   private isLong(names: readonly string[] | null): boolean {
     if (names === null) return true;
-    const bytes = names.reduce(
-      (sum, name) => sum + MEMBER_BYTES + this.memory.bytesOf(this.kafka(name)),
-      0,
-    );
-    return bytes > LONG_BYTES;
+    const bytesOf = (name: string) => MEMBER_BYTES + this.memory.bytesOf(this.kafka(name));
+    return names.reduce((sum, name) => sum + bytesOf(name), 0) > LONG_BYTES;
   }
 
   private async join(request: JoinKafkaGroupRequest, call: Call): Promise<JoinKafkaGroupAnswer> {
@@ -146,13 +143,10 @@ export class KafkaGroupCoordinator {
   ): KafkaGroupRefusal {
     const { state } = this.options.machine;
     const { id, instance } = member;
-    const present = state.kafkaGroups.get(group)?.members.map(({ joined }) => joined) ?? [];
+    const present = this.membersOf(group);
     const rebalance = this.rebalances.get(group);
     const isMember = present.some((one) => one.id === id) || (rebalance?.has(id) ?? false);
-    if (!isNew && !isMember) {
-      const isTaken = instance !== null && present.some((one) => one.instance === instance);
-      return isTaken ? "fenced_instance" : "unknown_member";
-    }
+    if (!isNew && !isMember) return this.refuseStranger(group, instance);
     const joining = rebalance?.members ?? [];
     const others = [...withoutPlaces(present, joining), ...joining]
       .filter((one) => !sameAs(one)(member));
@@ -177,8 +171,7 @@ export class KafkaGroupCoordinator {
   ): string | null {
     const kafka = this.kafka(group);
     if (!isNew || joined.instance === null || kafka === undefined) return null;
-    const former = kafka.members.find((member) => member.joined.instance === joined.instance)
-      ?.joined;
+    const former = this.membersOf(group).find(({ instance }) => instance === joined.instance);
     const isSettled = kafka.state === "stable" && !this.rebalances.has(group);
     if (former === undefined || former.id === joined.id || !isSettled) return null;
     return sameMetadata(former, joined, kafka.protocol) ? former.id : null;
@@ -193,19 +186,15 @@ export class KafkaGroupCoordinator {
     this.heard(group, joined.id);
     await this.run(replaceKafkaMember, group, { former, joined });
     // Another member of that name may have been quicker, or another manager may lead.
-    if (!this.kafka(group)?.members.some((member) => member.joined.id === joined.id)) {
-      return waitingToJoin;
-    }
+    if (this.memberOf(group, joined.id) === undefined) return waitingToJoin;
     // The leader that it names is another one, so it does not divide the partitions again.
     return { ...this.joined(group, joined.id), leader: former, members: [] };
   }
 
   /** Whether the present generation is what this join asks for. */
   private isPresent(group: string, member: JoinedKafkaMember): boolean {
-    const kafka = this.options.machine.state.kafkaGroups.get(group);
-    if (kafka === undefined || kafka.state === "rebalancing" || this.rebalances.has(group)) {
-      return false;
-    }
+    const kafka = this.kafka(group);
+    if (kafka === undefined || this.isRebalancing(group)) return false;
     const known = this.memberOf(group, member.id)?.joined;
     if (known === undefined || !sameMetadata(known, member, kafka.protocol)) return false;
     // The leader joins again to have the partitions divided again, such as where there are more.
@@ -236,11 +225,8 @@ export class KafkaGroupCoordinator {
     leadership.require(`divide partitions of group ${group}`);
     if (this.refuse(request, true) === "none" && this.kafka(group)?.state === "assigning") {
       if (this.kafka(group)?.leader === member) {
-        const { length } = this.kafka(group)?.members ?? [];
-        if (this.isTooLarge(group, length, this.sizeWith(group, assignments))) {
-          return { refusal: "group_full", pending: false, assignment: EMPTY_BYTES };
-        }
-        await this.options.learn(this.topicsIn(group, assignments));
+        if (this.isTooLargeWith(request)) return { ...UNASSIGNED, refusal: "group_full" };
+        await this.options.learn(this.topicsIn(request));
         await this.run(assignKafkaGroup, group, { generation, assignments });
       } else {
         const isOver = () =>
@@ -256,16 +242,13 @@ export class KafkaGroupCoordinator {
     leadership.require(`divide partitions of group ${group}`);
     const refusal = this.refuse(request, true);
     const kafka = this.kafka(group);
-    if (refusal !== "none") return { refusal, pending: false, assignment: EMPTY_BYTES };
+    if (refusal !== "none") return { ...UNASSIGNED, refusal };
     this.heard(group, member);
     const assignment = this.memberOf(group, member)?.assignment ?? EMPTY_BYTES;
     return { refusal, pending: kafka?.state === "assigning", assignment };
   }
 
-  private topicsIn(
-    group: string,
-    assignments: SyncKafkaGroupRequest["assignments"],
-  ): readonly string[] {
+  private topicsIn({ group, assignments }: SyncKafkaGroupRequest): readonly string[] {
     const { protocolType } = this.kafka(group)!;
     const places = assignments.flatMap(({ assignment }) =>
       assignedPartitions(protocolType, assignment)
@@ -273,11 +256,11 @@ export class KafkaGroupCoordinator {
     return [...new Set(places.map(({ topic }) => topic))];
   }
 
-  /** What would be kept of a group with these. */
-  private sizeWith(group: string, assignments: SyncKafkaGroupRequest["assignments"]): number {
-    const members = this.kafka(group)?.members ?? [];
-    const saidBytes = members.reduce((sum, { joined }) => sum + sizeOf(joined), 0);
-    return assignments.reduce((sum, { assignment }) => sum + assignment.length, saidBytes);
+  private isTooLargeWith({ group, assignments }: SyncKafkaGroupRequest): boolean {
+    const members = this.membersOf(group);
+    const joinedBytes = members.reduce((sum, joined) => sum + sizeOf(joined), 0);
+    const bytes = assignments.reduce((sum, { assignment }) => sum + assignment.length, joinedBytes);
+    return this.isTooLarge(group, members.length, bytes);
   }
 
   /** Whether a group whose members say so much is beyond what can be kept. */
@@ -319,27 +302,26 @@ export class KafkaGroupCoordinator {
 
   /** Why a member of a generation is refused; `rejoins`: also where it has to join again. */
   private refuse(
-    { group, generation, member, instance }: Pick<
-      KafkaHeartbeatRequest,
-      "group" | "generation" | "member" | "instance"
-    >,
+    { group, generation, member, instance }: Omit<KafkaHeartbeatRequest, "commits">,
     rejoins: boolean,
   ): KafkaGroupRefusal {
-    const kafka = this.kafka(group);
-    const members = kafka?.members.map(({ joined }) => joined) ?? [];
-    if (!members.some(({ id }) => id === member)) {
-      const isTaken = instance !== null && members.some((one) => one.instance === instance);
-      return isTaken ? "fenced_instance" : "unknown_member";
-    }
+    if (this.memberOf(group, member) === undefined) return this.refuseStranger(group, instance);
     const present = this.options.machine.state.groups.get(group)?.generation;
     if (present !== generation) return "illegal_generation";
-    const isRebalancing = kafka?.state === "rebalancing" || this.rebalances.has(group);
-    return rejoins && isRebalancing ? "rebalance_in_progress" : "none";
+    return rejoins && this.isRebalancing(group) ? "rebalance_in_progress" : "none";
   }
 
-  private async leave(
-    { group, members }: LeaveKafkaGroupRequest,
-  ): Promise<LeaveKafkaGroupAnswer> {
+  /** The refusal of a caller that is no member. */
+  private refuseStranger(group: string, instance: string | null): KafkaGroupRefusal {
+    const isTaken = this.membersOf(group).some((one) => one.instance === instance);
+    return instance !== null && isTaken ? "fenced_instance" : "unknown_member";
+  }
+
+  private isRebalancing(group: string): boolean {
+    return this.kafka(group)?.state === "rebalancing" || this.rebalances.has(group);
+  }
+
+  private async leave({ group, members }: LeaveKafkaGroupRequest): Promise<LeaveKafkaGroupAnswer> {
     this.options.leadership.require(`leave group ${group}`);
     const rebalance = this.rebalances.get(group);
     const leaving: string[] = [];
@@ -377,8 +359,8 @@ export class KafkaGroupCoordinator {
     for (const group of this.rebalances.keys()) this.formWhereReady(group);
     if (!this.options.canBeHeard()) return;
     const silent = this.liveness.judge(this.living(), this.nowMs);
-    for (const group of new Set(silent.map((one) => one.group))) {
-      const members = silent.filter((one) => one.group === group).map(({ member }) => member);
+    for (const [group, ofGroup] of Map.groupBy(silent, ({ group }) => group)) {
+      const members = ofGroup.map(({ member }) => member);
       this.options.logger.info("expelling members of a Kafka consumer group", {
         group,
         members: members.join(","),
@@ -392,7 +374,7 @@ export class KafkaGroupCoordinator {
     const groups = new Map<string, LivingGroup>();
     const { kafkaGroups } = this.options.machine.state;
     for (const name of new Set([...kafkaGroups.keys(), ...this.rebalances.keys()])) {
-      const present = kafkaGroups.get(name)?.members.map(({ joined }) => joined) ?? [];
+      const present = this.membersOf(name);
       const joining = this.rebalances.get(name)?.members ?? [];
       const known = new Set(present.map(({ id }) => id));
       const members = [...present, ...joining.filter(({ id }) => !known.has(id))];
@@ -420,7 +402,7 @@ export class KafkaGroupCoordinator {
       return;
     }
     const { members, protocolType } = rebalance;
-    const former = kafka?.members.map(({ joined }) => joined.id) ?? [];
+    const former = this.membersOf(group).map(({ id }) => id);
     const isEmpty = members.length === 0;
     if (isEmpty && former.length === 0) return void this.rebalances.delete(group);
     const leader = isEmpty ? null : rebalance.leader(kafka);
@@ -459,6 +441,11 @@ export class KafkaGroupCoordinator {
     return this.options.machine.state.kafkaGroups.get(group);
   }
 
+  /** Those of the present generation, as they have joined. */
+  private membersOf(group: string): JoinedKafkaMember[] {
+    return this.kafka(group)?.members.map(({ joined }) => joined) ?? [];
+  }
+
   private memberOf(group: string, id: string): KafkaGroup["members"][number] | undefined {
     return this.kafka(group)?.members.find(({ joined }) => joined.id === id);
   }
@@ -472,6 +459,7 @@ export class KafkaGroupCoordinator {
   }
 }
 
+const UNASSIGNED = { pending: false, assignment: EMPTY_BYTES };
 const waitingToJoin: JoinKafkaGroupAnswer = {
   refusal: "none",
   pending: true,
