@@ -1,12 +1,12 @@
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { Caller } from "../../../lib/consensus/net/rpc_client.ts";
+import type { RequestBounds } from "../../../lib/queue/client/access.ts";
 import { Client } from "../../../lib/queue/client/client.ts";
 import {
-  type BrokerMetadata,
   type ClusterMetadata,
   commitMethod,
   deleteTopicMethod,
@@ -18,7 +18,7 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { VirtualClock } from "../../virtual_time.ts";
-import { topicOf } from "./topic_metadata.ts";
+import { brokerOf, topicOf } from "./topic_metadata.ts";
 
 /** A manager and a broker with one topic, on virtual time. */
 class World implements Caller {
@@ -30,9 +30,7 @@ class World implements Caller {
     random: new Prng(1),
   });
   version = 1;
-  brokers: readonly BrokerMetadata[] = [
-    { id: "b1", replicaId: "r1", address: "b1:1", rack: "", alive: true },
-  ];
+  brokers = [brokerOf(1)];
   topic: TopicMetadata = topicOf("t", 1, 1);
   asked = 0;
   /** Whether the connections are. */
@@ -73,6 +71,21 @@ class World implements Caller {
     return metadataUpdateMethod.answer.encode({ metadata: this.metadata(topics) });
   }
 
+  /** The end of the first partition. */
+  end(bounds: Partial<RequestBounds> = {}): Promise<{ offset: number }> {
+    const request = { at: "latest", timeMs: 0 } as const;
+    const usual = { deadlineMs: 5_000, ...bounds };
+    return this.clock.settle(
+      this.client.partitionRequest("t", 0, listOffsetsMethod, request, usual),
+    );
+  }
+
+  /** Another topic takes the name. */
+  replace(number: number): void {
+    this.topic = topicOf("t", 1, number);
+    this.version += 1;
+  }
+
   private metadata(names: readonly string[]): ClusterMetadata {
     const { version, brokers } = this;
     const topics = names.includes("t") ? [this.topic] : [];
@@ -93,7 +106,7 @@ Deno.test("a partition none of whose brokers is in the cluster is unavailable, a
   await rejectsWith("unavailable", offset, "none of its brokers");
   assert(world.asked < 100, `${world.asked} requests`);
   const waiting = world.client.offset("t", 0, "latest");
-  await world.clock.settle(new Promise<void>((resolve) => world.clock.after(1_000, resolve)));
+  await world.clock.run(1_000);
   world.brokers = brokers;
   world.version += 1;
   assertEquals(await world.clock.settle(waiting), 7);
@@ -125,45 +138,26 @@ Deno.test("a change that was under way when its client was closed has an unknown
 
 Deno.test("a reader begins in the topic there is, though the client knew the one before it", async () => {
   const world = new World();
-  const { client } = world;
-  await world.clock.settle(client.offset("t", 0, "latest"));
-  world.topic = topicOf("t", 1, 2);
-  world.version += 1;
+  await world.end();
+  world.replace(2);
   const pin = { groupId: null };
-  const request = { at: "earliest", timeMs: 0 } as const;
-  const ask = () =>
-    client.partitionRequest("t", 0, listOffsetsMethod, request, { deadlineMs: 5_000, pin });
-  assertEquals([(await world.clock.settle(ask())).offset, pin.groupId], [7, "p/2/0"]);
-  world.topic = topicOf("t", 1, 3);
-  world.version += 1;
-  await rejectsWith("topic_replaced", () => world.clock.settle(ask()));
+  assertEquals([(await world.end({ pin })).offset, pin.groupId], [7, "p/2/0"]);
+  world.replace(3);
+  await rejectsWith("topic_replaced", () => world.end({ pin }));
 });
 
 Deno.test("a request for the present topic is not refused by what the client knows of the one before it", async () => {
   const world = new World();
-  const { client } = world;
-  await world.clock.settle(client.offset("t", 0, "latest"));
-  world.topic = topicOf("t", 1, 2);
-  world.version += 1;
-  const request = { at: "latest", timeMs: 0 } as const;
-  const asked = client.partitionRequest("t", 0, listOffsetsMethod, request, {
-    deadlineMs: 5_000,
-    pin: { groupId: "p/2/0" },
-  });
-  assertEquals((await world.clock.settle(asked)).offset, 7);
+  await world.end();
+  world.replace(2);
+  assertEquals((await world.end({ pin: { groupId: "p/2/0" } })).offset, 7);
 });
 
 Deno.test("a request to a partition ends at its deadline, also where finding the leader takes longer", async () => {
   const world = new World();
   world.managerMs = 900;
-  const request = { at: "latest", timeMs: 0 } as const;
-  const asked = world.client.partitionRequest("t", 0, listOffsetsMethod, request, {
-    deadlineMs: 200,
-  });
-  const startMs = world.clock.monotonicMs();
-  const error = await assertRejects(() => world.clock.settle(asked), TrilogError, "t/0");
-  const tookMs = Math.round(world.clock.monotonicMs() - startMs);
-  assertEquals([error.code, tookMs], ["unavailable", 200]);
+  await rejectsWith("unavailable", () => world.end({ deadlineMs: 200 }), "t/0");
+  assertEquals(Math.round(world.clock.nowMs), 200);
 });
 
 Deno.test("a reader may let its broker wait for longer than another request takes", async () => {

@@ -10,67 +10,65 @@ import {
 import { MessagePrinter } from "../../../lib/tools/messages/message_printer.ts";
 import { Progress } from "../../../lib/tools/cli/progress.ts";
 import { PartitionReader } from "../../../lib/queue/client/partition_reader.ts";
-import { listOffsetsMethod } from "../../../lib/queue/protocol/mod.ts";
+import { PartitionReads } from "../../../lib/queue/client/partition_reads.ts";
 import { FakeTerminal } from "../../tools/cli/fake_terminal.ts";
-import { FakeProcess, type World, worldWith } from "./consumer_world.ts";
-
-const second = 1_000;
+import { FakeProcess, second, type World, worldWith } from "./consumer_world.ts";
 
 function queueOf(world: World): Queue {
   const access = world.access(new FakeProcess(world.clock));
+  const bounds = () => ({ deadlineMs: 5 * second });
   return {
-    offset: async (topic, partition, at, timeMs = 0) => {
-      const request = { at, timeMs };
-      const { offset } = await access.partitionRequest(
-        topic,
-        partition,
-        listOffsetsMethod,
-        request,
-        { deadlineMs: 5 * second },
-      );
-      return offset;
-    },
+    offset: (topic, partition, at, timeMs) =>
+      new PartitionReads(access, { topic, partition }, bounds).offset(at, timeMs),
     reader: (topic, partition, options) => new PartitionReader(access, topic, partition, options),
   };
 }
 
-interface Run {
-  readonly terminal: FakeTerminal;
-  readonly options: Consumption;
-  readonly controller: AbortController;
-}
+/** One command on `t`; by default it prints the first partition from its beginning. */
+class Run {
+  readonly controller = new AbortController();
+  private readonly terminal = new FakeTerminal();
+  private readonly options: Consumption;
+  private running = Promise.resolve();
 
-function runOf(world: World, partitions: number[], more: Partial<Consumption> = {}): Run {
-  const terminal = new FakeTerminal();
-  const progress = new Progress({
-    terminal,
-    clock: world.clock,
-    verb: "consumed",
-    silent: true,
-  });
-  const printer = new MessagePrinter({
-    terminal,
-    topic: "t",
-    form: "value",
-    max: Infinity,
-    progress,
-  });
-  const controller = new AbortController();
-  const position = { kind: "earliest" } as const;
-  const { signal } = controller;
-  const fixed = { topic: "t", partitions, position, onBehind: "fail", follow: false } as const;
-  const options = { ...fixed, printer, signal, ...more };
-  return { terminal, options, controller };
-}
+  constructor(private readonly world: World, more: Partial<Consumption> = {}) {
+    const { terminal, controller: { signal } } = this;
+    const progress = new Progress({ terminal, clock: world.clock, verb: "consumed", silent: true });
+    const topic = "t";
+    const printer = new MessagePrinter({ terminal, topic, form: "value", max: Infinity, progress });
+    const usual = { position: { kind: "earliest" }, onBehind: "fail", follow: false } as const;
+    this.options = { topic, partitions: [0], ...usual, printer, signal, ...more };
+  }
 
-function linesOf(terminal: FakeTerminal): string[] {
-  return terminal.stdout.split("\n").slice(0, -1);
+  get lines(): string[] {
+    return this.terminal.stdout.split("\n").slice(0, -1);
+  }
+
+  /** `last`: only so many of the latest messages are printed. */
+  start(last?: number, queue = queueOf(this.world)): this {
+    this.running = last === undefined
+      ? consumePartitions(queue, this.options)
+      : consumeLast(queue, last, this.options);
+    return this;
+  }
+
+  /** What it has printed when it ends by itself. */
+  async end(): Promise<string[]> {
+    await this.world.settle(this.running);
+    return this.lines;
+  }
+
+  /** The same after Ctrl-C. */
+  interrupt(): Promise<string[]> {
+    this.controller.abort();
+    return this.end();
+  }
 }
 
 Deno.test("following a partition for thousands of fetches leaves nothing on the signal", async () => {
   await using world = await worldWith(1);
-  const { terminal, options, controller } = runOf(world, [0], { follow: true });
-  const { signal } = controller;
+  const run = new Run(world, { follow: true });
+  const { signal } = run.controller;
   let listeners = 0;
   let most = 0;
   let added = 0;
@@ -85,22 +83,20 @@ Deno.test("following a partition for thousands of fetches leaves nothing on the 
     listeners -= 1;
     remove.apply(signal, args);
   };
-  const running = consumePartitions(queueOf(world), options);
+  run.start();
   for (let count = 0; count < 1_000; count += 1) {
     world.partition("t", 0).produce(`message ${count}`);
     await world.pass(10);
   }
-  assertEquals(linesOf(terminal).length, 1_000);
-  controller.abort();
-  await world.settle(running);
+  assertEquals(run.lines.length, 1_000);
+  await run.interrupt();
   assert(added > 300, `${added} fetches were waited for`);
   assertEquals([most, listeners], [1, 0]);
 });
 
 Deno.test("with follow an outage ends nothing, however long it lasts", async () => {
   await using world = await worldWith(1);
-  const { terminal, options, controller } = runOf(world, [0], { follow: true });
-  const running = consumePartitions(queueOf(world), options);
+  const run = new Run(world, { follow: true }).start();
   world.partition("t", 0).produce("before");
   await world.pass(second);
   world.loses = (method) => method === "broker.fetch";
@@ -109,40 +105,33 @@ Deno.test("with follow an outage ends nothing, however long it lasts", async () 
   world.partition("t", 0).produce("after");
   // The attempt under way is lost as well.
   await world.pass(40 * second);
-  assertEquals(linesOf(terminal), ["before", "after"]);
-  controller.abort();
-  await world.settle(running);
+  assertEquals(run.lines, ["before", "after"]);
+  await run.interrupt();
 });
 
 Deno.test("with follow the first offset is waited for, until the signal; without, it is given up", async () => {
   await using world = await worldWith(1);
   world.partition("t", 0).produce("a", "b");
   world.loses = (method) => method === "broker.list_offsets";
-  const queue = queueOf(world);
-  await assertRejects(() => world.settle(consumePartitions(queue, runOf(world, [0]).options)));
-  const follow = (position: Consumption["position"]) =>
-    runOf(world, [0], { follow: true, position });
+  await assertRejects(() => new Run(world).start().end());
+  const follow = (position: Consumption["position"], last?: number) =>
+    new Run(world, { follow: true, position }).start(last);
   const runs = [
     follow({ kind: "earliest" }),
     follow({ kind: "latest" }),
     follow({ kind: "offset", offset: 1 }),
     follow({ kind: "before_end", count: 1 }),
+    follow({ kind: "earliest" }, 1),
+    follow({ kind: "earliest" }),
   ];
-  const [last, interrupted] = [follow({ kind: "earliest" }), follow({ kind: "earliest" })];
-  const running = runs.map(({ options }) => consumePartitions(queue, options));
-  running.push(consumeLast(queue, 1, last.options));
-  const waiting = consumePartitions(queue, interrupted.options);
   await world.pass(100 * second);
-  interrupted.controller.abort();
-  await world.settle(waiting);
+  await runs[5].interrupt();
   world.loses = () => false;
   await world.pass(10 * second);
   world.partition("t", 0).produce("c");
   await world.pass(second);
-  const printed = [...runs, last, interrupted].map(({ terminal }) => linesOf(terminal).join(""));
-  assertEquals(printed, ["abc", "c", "bc", "bc", "bc", ""]);
-  for (const { controller } of [...runs, last]) controller.abort();
-  await world.settle(Promise.all(running));
+  assertEquals(runs.map(({ lines }) => lines.join("")), ["abc", "c", "bc", "bc", "bc", ""]);
+  for (const run of runs) await run.interrupt();
 });
 
 Deno.test("with follow the messages of partitions that are added later are printed, too", async () => {
@@ -150,8 +139,7 @@ Deno.test("with follow the messages of partitions that are added later are print
   const topic = () => world.managers.servers.get("m1")!.machine.state.topics.get("t");
   const count = () => topic()?.partitions.length ?? null;
   const added = { clock: world.clock, count };
-  const { terminal, options, controller } = runOf(world, [0], { follow: true, added });
-  const running = consumePartitions(queueOf(world), options);
+  const run = new Run(world, { follow: true, added }).start();
   world.partition("t", 0).produce("first");
   await world.pass(second);
   // The new partitions have no leaders for a while.
@@ -159,38 +147,30 @@ Deno.test("with follow the messages of partitions that are added later are print
   await world.addPartitions("t", 3);
   world.partition("t", 2).produce("added");
   await world.pass(2 * second);
-  assertEquals(linesOf(terminal), ["first", "added"]);
-  controller.abort();
-  await world.settle(running);
+  assertEquals(run.lines, ["first", "added"]);
+  await run.interrupt();
 });
 
 Deno.test("from an offset beyond the end nothing is printed until a message has it", async () => {
   await using world = await worldWith(1);
   const position = { kind: "offset", offset: 3 } as const;
   world.partition("t", 0).produce("m0", "m1");
-  const ending = runOf(world, [0], { position });
-  await world.settle(consumePartitions(queueOf(world), ending.options));
-  assertEquals(linesOf(ending.terminal), []);
-  const following = runOf(world, [0], { position, follow: true });
-  const running = consumePartitions(queueOf(world), following.options);
+  assertEquals(await new Run(world, { position }).start().end(), []);
+  const run = new Run(world, { position, follow: true }).start();
   await world.pass(second);
   world.partition("t", 0).produce("m2");
   world.partition("t", 0).produce("m3", "m4");
   await world.pass(second);
-  assertEquals(linesOf(following.terminal), ["m3", "m4"]);
-  following.controller.abort();
-  await world.settle(running);
+  assertEquals(run.lines, ["m3", "m4"]);
+  await run.interrupt();
 });
 
 Deno.test("a position before the end counts offsets of each partition, down to the first", async () => {
   await using world = await worldWith(2);
   world.partition("t", 0).produce("a0", "a1", "a2");
   world.partition("t", 1).produce("b0");
-  const { terminal, options } = runOf(world, [0, 1], {
-    position: { kind: "before_end", count: 2 },
-  });
-  await world.settle(consumePartitions(queueOf(world), options));
-  assertEquals(linesOf(terminal).sort(), ["a1", "a2", "b0"]);
+  const run = new Run(world, { partitions: [0, 1], position: { kind: "before_end", count: 2 } });
+  assertEquals((await run.start().end()).sort(), ["a1", "a2", "b0"]);
 });
 
 Deno.test("the last messages are those of all partitions together, by time", async () => {
@@ -200,22 +180,17 @@ Deno.test("the last messages are those of all partitions together, by time", asy
   world.partition("t", 0).produceAt(30, "a30");
   world.partition("t", 2).produceAt(5, "c5");
   world.partition("t", 1).produceAt(15, "b15");
-  const last = async (count: number) => {
-    const { terminal, options } = runOf(world, [0, 1, 2]);
-    await world.settle(consumeLast(queueOf(world), count, options));
-    return linesOf(terminal);
-  };
+  const partitions = [0, 1, 2];
+  const last = (count: number) => new Run(world, { partitions }).start(count).end();
   assertEquals(await last(1), ["a30"]);
   assertEquals(await last(3), ["b20", "b15", "a30"], "a partition's own order is kept");
   assertEquals(await last(9), ["c5", "a10", "b20", "b15", "a30"]);
-  const { terminal, options, controller } = runOf(world, [0, 1, 2], { follow: true });
-  const running = consumeLast(queueOf(world), 1, options);
+  const run = new Run(world, { partitions, follow: true }).start(1);
   await world.pass(second);
   world.partition("t", 2).produceAt(40, "c40");
   await world.pass(second);
-  assertEquals(linesOf(terminal), ["a30", "c40"]);
-  controller.abort();
-  await world.settle(running);
+  assertEquals(run.lines, ["a30", "c40"]);
+  await run.interrupt();
 });
 
 Deno.test("messages that come while a position before the end is looked up take no place of others", async () => {
@@ -231,10 +206,6 @@ Deno.test("messages that come while a position before the end is looked up take 
     },
   };
   const position = { kind: "before_end", count: 2 } as const;
-  const { terminal, options } = runOf(world, [0], { position });
-  await world.settle(consumePartitions(busy, options));
-  assertEquals(linesOf(terminal), ["2", "3"]);
-  const last = runOf(world, [0]);
-  await world.settle(consumeLast(busy, 8, last.options));
-  assertEquals(linesOf(last.terminal).length, 8);
+  assertEquals(await new Run(world, { position }).start(undefined, busy).end(), ["2", "3"]);
+  assertEquals((await new Run(world).start(8, busy).end()).length, 8);
 });

@@ -14,7 +14,6 @@ import {
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { groupAnswer, type PartitionCommand } from "../../../lib/queue/partition/commands.ts";
-import type { RequestBounds } from "../../../lib/queue/client/access.ts";
 import { Consumer, type ConsumerAccess } from "../../../lib/queue/client/consumer.ts";
 import type { ConsumerOptions } from "../../../lib/queue/client/consumer_options.ts";
 import { Managers as ManagersClient } from "../../../lib/queue/client/managers.ts";
@@ -35,7 +34,8 @@ import { Applier, batchOf, keptBy } from "../partition/support.ts";
 import { type Managers, managersWith } from "../manager/manager_fixture.ts";
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 
-export const GROUP = "g";
+export const second = 1_000;
+const GROUP = "g";
 
 /** A partition as its leader would serve it. */
 export class FakePartition {
@@ -84,8 +84,8 @@ export class FakePartition {
     this.batches = this.batches.filter((batch) => batch.index >= index);
   }
 
-  committed(group = GROUP): number | null {
-    return this.machine.describe().groups.find((one) => one.group === group)?.offset ?? null;
+  committed(): number | null {
+    return this.machine.describe().groups.find((one) => one.group === GROUP)?.offset ?? null;
   }
 
   run(command: PartitionCommand & { kind: "claim" | "commit" }): { offset: number | null } {
@@ -115,7 +115,7 @@ export class FakePartition {
 /** A process with a client; paused, it does nothing and hears nothing until it goes on. */
 export class FakeProcess {
   private paused = false;
-  private held: (() => void)[] = [];
+  private readonly held: (() => void)[] = [];
   requests = 0;
   readonly clock: Clock;
 
@@ -134,9 +134,7 @@ export class FakeProcess {
 
   goOn(): void {
     this.paused = false;
-    const { held } = this;
-    this.held = [];
-    for (const run of held) run();
+    for (const run of this.held.splice(0)) run();
   }
 
   /** What `work` ends in, but not while the process is paused. */
@@ -168,13 +166,10 @@ export class Member {
   /** Null while the iteration goes on; then how it ended. */
   end: "done" | TrilogError | null = null;
 
-  constructor(
-    readonly consumer: Consumer,
-    readonly process: FakeProcess,
-  ) {}
+  constructor(readonly consumer: Consumer, readonly process: FakeProcess) {}
 
   /** Iterates; `work` is done with each message before the next is asked for. */
-  iterate(work: (message: Message) => Promise<void> | void = () => {}): void {
+  iterate(work: (message: Message) => Promise<void> | void = () => {}): this {
     this.end = null;
     const run = async () => {
       for await (const message of this.consumer) {
@@ -182,11 +177,8 @@ export class Member {
         await work(message);
       }
     };
-    run().then(() => {
-      this.end = "done";
-    }, (error) => {
-      this.end = error;
-    });
+    run().then(() => this.end = "done", (error) => this.end = error);
+    return this;
   }
 
   /** Demands that the iteration has ended with this error, whose message includes `words`. */
@@ -194,11 +186,6 @@ export class Member {
     assert(this.end instanceof TrilogError, `${this.end}`);
     assertEquals(this.end.code, code);
     assertStringIncludes(this.end.message, words);
-  }
-
-  /** Requests that its process has sent. */
-  get asked(): number {
-    return this.process.requests;
   }
 
   get values(): string[] {
@@ -214,7 +201,6 @@ export class Member {
 export class World {
   readonly partitions = new Map<string, FakePartition>();
   readonly members: Member[] = [];
-  readonly down = new Set<string>();
   readonly random: Prng;
   /** Chance that an answer of a partition or a manager is lost. */
   loss = 0;
@@ -258,12 +244,8 @@ export class World {
 
   async addPartitions(topic: string, partitions: number): Promise<void> {
     const limits = { retentionBytes: null, retentionMs: null };
-    await this.managers.ask(alterTopicMethod, {
-      requestId: "alter",
-      name: topic,
-      partitions,
-      ...limits,
-    });
+    const request = { requestId: "alter", name: topic, partitions, ...limits };
+    await this.managers.ask(alterTopicMethod, request);
   }
 
   partition(topic: string, number: number): FakePartition {
@@ -283,9 +265,28 @@ export class World {
 
   /** A member that takes every message at once. */
   consume(topics: readonly string[], options: ConsumerOptions = {}): Member {
-    const member = this.join(topics, options);
-    member.iterate();
+    return this.join(topics, options).iterate();
+  }
+
+  /** The same in `t`, a second later. */
+  async started(options: ConsumerOptions = {}): Promise<Member> {
+    const member = this.consume(["t"], options);
+    await this.pass(second);
     return member;
+  }
+
+  /** The same when it has seen so many messages. */
+  async consumed(count: number, options: ConsumerOptions = {}): Promise<Member> {
+    const member = this.consume(["t"], options);
+    await this.until(`${count} messages`, () => member.seen.length === count);
+    return member;
+  }
+
+  /** Pauses a member's process for a while. */
+  async pause({ process }: Member, durationMs: number): Promise<void> {
+    process.pause();
+    await this.pass(durationMs);
+    process.goOn();
   }
 
   /** Ends everything that was begun. */
@@ -319,16 +320,8 @@ export class World {
       random: this.random,
       groups: new ManagersClient(caller, clock, this.random, bootstrap),
       newRequestId: () => `member-${++this.names}`,
-      partitionRequest: ((
-        topic: string,
-        partition: number,
-        method: Method<unknown, unknown>,
-        request: unknown,
-        { deadlineMs }: RequestBounds,
-      ) =>
-        process.heard(
-          this.askPartition(topic, partition, method, request, deadlineMs),
-        )) as ConsumerAccess["partitionRequest"],
+      partitionRequest: (topic, partition, method, request, { deadlineMs }) =>
+        process.heard(this.askPartition(topic, partition, method, request, deadlineMs)) as never,
     };
   }
 
@@ -339,9 +332,6 @@ export class World {
     deadlineMs: number,
   ): Promise<Packable> {
     await sleep(this.clock, 1);
-    if (this.down.has(address)) {
-      throw new TrilogError("unavailable", `Cannot reach ${address}: it is down`);
-    }
     const handler = this.managers.servers.get(address.split(":")[0])!.handlers.get(method)!;
     const answer = await handler(params, {
       deadlineMs,
@@ -414,17 +404,15 @@ export async function worldWithMessages(partitions: number, count: number): Prom
 
 /** `count` messages for a partition of `t`, `partition:number`, from the number `first` on. */
 export function produceTo(world: World, partition: number, first: number, count: number): void {
-  const values = Array.from({ length: count }, (_, at) => `${partition}:${first + at}`);
-  world.partition("t", partition).produce(...values);
+  world.partition("t", partition).produce(...valuesOf(partition, first, count));
+}
+
+export function valuesOf(partition: number, first: number, count: number): string[] {
+  return Array.from({ length: count }, (_, at) => `${partition}:${first + at}`);
 }
 
 /** The same for each of the first partitions. */
-export function produceToAll(
-  world: World,
-  partitions: number,
-  first: number,
-  count: number,
-): void {
+export function produceToAll(world: World, partitions: number, first: number, count: number): void {
   for (let at = 0; at < partitions; at += 1) produceTo(world, at, first, count);
 }
 

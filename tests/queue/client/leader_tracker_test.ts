@@ -2,10 +2,8 @@ import { assert, assertEquals } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { LeaderTracker } from "../../../lib/queue/client/leader_tracker.ts";
-import { Managers } from "../../../lib/queue/client/managers.ts";
-import { metadataMethod } from "../../../lib/queue/protocol/mod.ts";
-import { VirtualClock } from "../../virtual_time.ts";
-import { NO_METADATA } from "./topic_metadata.ts";
+
+const AT_ONCE = { kind: "retry", delayMs: 0, refresh: false } as const;
 
 function tracker(candidates = ["a:1", "b:1", "c:1"]): LeaderTracker {
   return new LeaderTracker(candidates, new Prng(1), false, { firstMs: 10, longestMs: 80 });
@@ -24,11 +22,7 @@ Deno.test("the first candidate is asked first, and the one that answered is aske
 
 Deno.test("a hint is followed at once", () => {
   const leader = tracker();
-  assertEquals(leader.failed("a:1", failure("not_leader", "z:1")), {
-    kind: "retry",
-    delayMs: 0,
-    refresh: false,
-  });
+  assertEquals(leader.failed("a:1", failure("not_leader", "z:1")), AT_ONCE);
   assertEquals(leader.current, "z:1");
 });
 
@@ -92,9 +86,8 @@ Deno.test("of many failures under way the first moves the choice and the others 
   const leader = tracker();
   leader.failed("a:1", failure("connection_closed"));
   assertEquals(leader.current, "b:1");
-  const follow = { kind: "retry", delayMs: 0, refresh: false } as const;
-  assertEquals(leader.failed("a:1", failure("connection_closed")), follow);
-  assertEquals(leader.failed("a:1", failure("not_leader", "c:1")), follow);
+  assertEquals(leader.failed("a:1", failure("connection_closed")), AT_ONCE);
+  assertEquals(leader.failed("a:1", failure("not_leader", "c:1")), AT_ONCE);
   assertEquals(leader.current, "b:1");
 });
 
@@ -123,20 +116,4 @@ Deno.test("after a hint that leads nowhere the candidates go on, not from the fi
     leader.failed(leader.current, failure(hint === undefined ? "unavailable" : "not_leader", hint));
   }
   assertEquals(asked, ["a:1", "dead:1", "b:1", "dead:1", "c:1", "dead:1"]);
-});
-
-Deno.test("addresses that a user gave stay candidates when the managers name others", async () => {
-  const asked: string[] = [];
-  const call = (address: string) => {
-    asked.push(address);
-    if (address !== "given:1") throw new TrilogError("unavailable", "Cannot call: moved away");
-    return Promise.resolve(metadataMethod.answer.encode(NO_METADATA));
-  };
-  const clock = new VirtualClock();
-  const managers = new Managers({ call }, clock, new Prng(1), ["given:1"]);
-  managers.update([{ id: "m1", address: "old:1" }, { id: "m2", address: "old:2" }]);
-  const request = { topics: [], consistency: "stale" } as const;
-  const answer = await managers.request(metadataMethod, request, 5_000);
-  assertEquals(answer.clusterId, NO_METADATA.clusterId);
-  assertEquals(asked, ["given:1"]);
 });

@@ -7,7 +7,7 @@ import { LeaderWatch } from "../../../lib/queue/client/leader_watch.ts";
 import { leadersMethod } from "../../../lib/queue/protocol/mod.ts";
 import { type Route, Routing } from "../../../lib/queue/client/routing.ts";
 import { VirtualClock } from "../../virtual_time.ts";
-import { topicOf } from "./topic_metadata.ts";
+import { brokerOf, topicOf } from "./topic_metadata.ts";
 
 const PARTITIONS = 20;
 
@@ -21,12 +21,11 @@ class World {
   readonly watch: LeaderWatch;
 
   constructor() {
-    const ids = ["b1", "b2", "b3"];
     this.routing.update({
       clusterId: "c",
       version: 1,
-      topics: [topicOf("t", PARTITIONS, 1, { replicas: ids, leader: "b1" })],
-      brokers: ids.map((id) => ({ id, replicaId: id, address: `${id}:1`, rack: "", alive: true })),
+      topics: [topicOf("t", PARTITIONS, 1, { replicas: ["r1", "r2", "r3"] })],
+      brokers: [brokerOf(1), brokerOf(2), brokerOf(3)],
       managers: [],
     });
     const call = async (broker: string, _: string, params: Packable): Promise<Packable> => {
@@ -47,10 +46,8 @@ class World {
   /** Watches a request to the first partition that is answered after `delayMs`, and waits for it. */
   async ask(delayMs: number, heldMs: number, withinMs: number): Promise<void> {
     const answer = sleep(this.clock, delayMs).then(() => "answer");
-    assertEquals(
-      await this.clock.settle(this.watch.watch(this.route(), heldMs, answer), withinMs),
-      "answer",
-    );
+    const watched = this.watch.watch(this.route(), heldMs, answer);
+    assertEquals(await this.clock.settle(watched, withinMs), "answer");
   }
 }
 

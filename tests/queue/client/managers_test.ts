@@ -16,6 +16,7 @@ import { NO_METADATA } from "./topic_metadata.ts";
 type Behaviour = () => Promise<Packable>;
 
 const answers: Behaviour = () => Promise.resolve(metadataMethod.answer.encode(NO_METADATA));
+const late = new TrilogError("deadline_exceeded", "Cannot call it: no answer in time");
 const hangs: Behaviour = () => new Promise(() => {});
 const refuses: Behaviour = () =>
   Promise.reject(new TrilogError("unavailable", "Cannot reach m: connection refused"));
@@ -28,14 +29,14 @@ class World {
   readonly asked: string[] = [];
   readonly managers: Managers;
 
-  constructor(readonly servers: Record<string, Behaviour>, bootstrap = Object.keys(servers)) {
+  constructor(readonly servers: Record<string, Behaviour>) {
     const caller = {
       call: (address: string) => {
         this.asked.push(address);
         return (this.servers[address] ?? refuses)();
       },
     };
-    this.managers = new Managers(caller, this.clock, new Prng(1), bootstrap);
+    this.managers = new Managers(caller, this.clock, new Prng(1), Object.keys(servers));
   }
 
   /** Asks for metadata; gives the answer and how long it took. */
@@ -57,6 +58,13 @@ Deno.test("attack: a manager without room for clients keeps them from the others
   const full = says("overloaded", "too many clients are connected");
   const { tookMs } = await new World({ "m1:1": full, "m2:1": answers }).metadata();
   assert(tookMs < 50, `took ${tookMs} ms`);
+});
+
+Deno.test("addresses that a user gave stay candidates when the managers name others", async () => {
+  const world = new World({ "given:1": answers });
+  world.managers.update([{ id: "m1", address: "old:1" }, { id: "m2", address: "old:2" }]);
+  const { answer } = await world.metadata();
+  assertEquals([answer.clusterId, world.asked], [NO_METADATA.clusterId, ["given:1"]]);
 });
 
 Deno.test("a hung first manager is passed over after 300 ms, and not asked first again", async () => {
@@ -86,10 +94,6 @@ Deno.test("a last attempt that is cut short does not hide what the manager said 
     "m1:1": () => {
       asked += 1;
       if (asked === 1) return says("unavailable", state)();
-      const late = new TrilogError(
-        "deadline_exceeded",
-        "Cannot call it at m1:1: no answer in time",
-      );
       return new Promise((_, reject) => world.clock.after(1_000, () => reject(late)));
     },
   });
@@ -99,7 +103,6 @@ Deno.test("a last attempt that is cut short does not hide what the manager said 
 });
 
 Deno.test("without an answer the outcome of a change is unknown, and a read is unavailable", async () => {
-  const late = new TrilogError("deadline_exceeded", "Cannot call it: no answer in time");
   const world = new World({ "m1:1": () => Promise.reject(late) });
   const change = { requestId: "r", name: "t" };
   const work = world.managers.request(deleteTopicMethod, change, 1_000);

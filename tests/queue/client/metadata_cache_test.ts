@@ -14,10 +14,8 @@ import {
 } from "../../../lib/queue/protocol/mod.ts";
 import { Routing } from "../../../lib/queue/client/routing.ts";
 import { VirtualClock } from "../../virtual_time.ts";
-import { topicOf } from "./topic_metadata.ts";
+import { brokerOf, topicOf } from "./topic_metadata.ts";
 import { rejectsWith } from "../../refusals.ts";
-
-const broker = { id: "b1", replicaId: "r1", address: "b1:1", rack: "", alive: true };
 
 /** Managers that count what they are asked, on virtual time. */
 class World {
@@ -76,7 +74,7 @@ class World {
   metadata(names: readonly string[]): ClusterMetadata {
     const topics = names.flatMap((name) => this.topics.get(name) ?? []);
     const { version, present: managers } = this;
-    return { clusterId: "c", version, topics, brokers: [broker], managers };
+    return { clusterId: "c", version, topics, brokers: [brokerOf(1)], managers };
   }
 
   change(...topics: TopicMetadata[]): void {
@@ -157,8 +155,7 @@ Deno.test("a topic that does not exist is looked for each time, and one that is 
 
 Deno.test("a name that no topic can have is refused, and spoils no request for others", async () => {
   const world = new World();
-  const { code } = await assertRejects(() => world.cache.topic("no name", 1_000), TrilogError);
-  assertEquals(code, "invalid_topic");
+  await rejectsWith("invalid_topic", () => world.topic("no name"));
   await world.topic("t");
   assertEquals(world.asked.map(({ topics }) => topics), [["t"]]);
 });

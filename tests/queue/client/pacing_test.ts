@@ -27,8 +27,7 @@ class BusyTopic implements PartitionAccess {
   }
 
   topic(name: string) {
-    const place = { epoch: 0, replicas: ["b1"], leader: "b1" };
-    return Promise.resolve(topicOf(name, this.partitions, 1, place));
+    return Promise.resolve(topicOf(name, this.partitions));
   }
 
   partitionCount(): number {
@@ -80,9 +79,7 @@ class BusyTopic implements PartitionAccess {
   }
 }
 
-for (
-  const { partitions, least } of [{ partitions: 64, least: 14 }, { partitions: 500, least: 2.5 }]
-) {
+for (const [partitions, least] of [[64, 14], [500, 2.5]]) {
   Deno.test(`where ${partitions} partitions are busy their batches grow, instead of leaving one by one`, async () => {
     const topic = new BusyTopic(partitions);
     await topic.produce(1_000, 1_000);

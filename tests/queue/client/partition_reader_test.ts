@@ -3,7 +3,6 @@ import { textOf } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { PartitionRequests, RequestBounds } from "../../../lib/queue/client/access.ts";
 import { PartitionReader, type ReaderOptions } from "../../../lib/queue/client/partition_reader.ts";
-import type { Method } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../refusals.ts";
 import { FakeProcess, type World, worldWith } from "./consumer_world.ts";
 
@@ -109,14 +108,10 @@ Deno.test("a reader of a topic that was made again begins at its first message, 
     if (listed === 1) throw new TrilogError("unavailable", "Cannot use t/0: no leader yet");
     return { offset: 0 };
   };
-  const partitionRequest = async (
-    _topic: string,
-    _partition: number,
-    { name }: Method<unknown, unknown>,
-    _request: unknown,
-    bounds: RequestBounds,
-  ) => await answer(name, bounds);
-  const client = { partitionRequest } as unknown as PartitionRequests;
+  const client = {
+    partitionRequest: async (_topic, _partition, { name }, _request, bounds) =>
+      await answer(name, bounds),
+  } as PartitionRequests;
   const options = { from: 50, onReplaced: "restart", groupId: "p/1/0" } as const;
   const reader = new PartitionReader(client, "t", 0, options);
   await rejectsWith("unavailable", () => reader.next());

@@ -1,12 +1,11 @@
-import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import process from "node:process";
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import { Producer } from "../../../lib/queue/client/producer.ts";
 import type { ProducerOptions } from "../../../lib/queue/client/producer_options.ts";
 import { rejectsWith, throwsWith } from "../../refusals.ts";
-import { FakePartition, numbered, prepared, produceAll } from "./producer_world.ts";
+import { FakePartition, numbered, prepared, produceAll, unprepared } from "./producer_world.ts";
 
 Deno.test("messages get the offsets of the log, in the order in which they were sent", async () => {
   const partition = new FakePartition();
@@ -107,8 +106,7 @@ Deno.test("a full buffer makes callers wait until something is acknowledged", as
 Deno.test("the limit of the buffer holds however many batches were sent before", async () => {
   const { partition, producer } = await prepared({ bufferBytes: 1_000 });
   for (let batch = 0; batch < 100; batch += 1) {
-    const sent = producer.send("t", { value: "small" });
-    await partition.settle(sent);
+    await partition.settle(producer.send("t", { value: "small" }));
   }
   let taken = 0;
   for (; producer.canSend && taken < 100; taken += 1) {
@@ -128,8 +126,7 @@ Deno.test("a message that is too large is refused at once and disturbs no other"
 });
 
 Deno.test("stop waits for messages whose topic is still being looked up, and takes no more", async () => {
-  const partition = new FakePartition();
-  const producer = new Producer(partition, {});
+  const { partition, producer } = unprepared();
   const sent = [producer.send("t", { value: utf8("a") }), producer.send("t", { value: utf8("b") })];
   const stopped = producer.stop();
   await rejectsWith("shutting_down", () => producer.send("t", { value: utf8("c") }));
@@ -167,8 +164,7 @@ Deno.test("flush waits for what was sent before it, however much others send mea
 });
 
 Deno.test("flush waits for a message whose topic is still being looked up", async () => {
-  const partition = new FakePartition();
-  const producer = new Producer(partition, {});
+  const { partition, producer } = unprepared();
   const sent = producer.send("t", { value: "a" });
   await partition.settle(producer.flush());
   assertEquals(partition.log, ["a"]);
@@ -182,8 +178,7 @@ Deno.test("flush and stop resolve after a message was refused, with or without o
       producer.enqueue("t", { value: "fine" }, () => {});
     }
     const large = new Uint8Array(limits.messageBytes + 1);
-    const error = assertThrows(() => producer.enqueue("t", { value: large }, () => {}));
-    assert(error instanceof TrilogError && error.code === "message_too_large");
+    throwsWith("message_too_large", () => producer.enqueue("t", { value: large }, () => {}));
     await partition.settle(producer.flush());
     await assertRejects(() => producer.send("t", { value: large }), TrilogError, "limit");
     await partition.settle(producer.stop());
@@ -192,9 +187,8 @@ Deno.test("flush and stop resolve after a message was refused, with or without o
 });
 
 Deno.test("flush resolves when its messages fail", async () => {
-  const partition = new FakePartition();
+  const { partition, producer } = unprepared({ deliveryMs: 1_000 });
   partition.loss = 1;
-  const producer = new Producer(partition, { deliveryMs: 1_000 });
   const sent = producer.send("t", { value: "a" });
   const failed = assertRejects(() => sent, TrilogError);
   await partition.settle(producer.flush());
@@ -205,13 +199,12 @@ Deno.test("the limit of a message is that of its value: a key and headers fit be
   const { partition, producer } = await prepared();
   const value = new Uint8Array(limits.messageBytes).fill(97);
   const headers = [{ key: "trace", value: new Uint8Array(16 * 1024) }];
-  const sent = producer.send("t", { key: "a key", value, headers });
-  await partition.settle(sent);
+  await partition.settle(producer.send("t", { key: "a key", value, headers }));
   assertEquals(partition.log[0].length, limits.messageBytes);
-  const many = [{ key: "trace", value: new Uint8Array(32 * 1024) }];
+  headers[0].value = new Uint8Array(32 * 1024);
   await rejectsWith(
     "message_too_large",
-    () => producer.send("t", { key: "a key", value, headers: many }),
+    () => producer.send("t", { key: "a key", value, headers }),
   );
   await partition.settle(producer.stop());
 });
@@ -232,8 +225,7 @@ Deno.test("a batch that has no room for the next message leaves at once, whateve
 });
 
 Deno.test("text is sent as UTF-8, and what is neither text nor bytes is refused by name", async () => {
-  const partition = new FakePartition();
-  const producer = new Producer(partition, {});
+  const { partition, producer } = unprepared();
   await partition.settle(producer.send("t", { key: "k", value: "grün" }));
   assertEquals(partition.log, ["grün"]);
   const wrong: unknown[] = [
@@ -267,16 +259,13 @@ Deno.test("options that cannot work are refused by name", () => {
     { acks: "all" },
   ];
   for (const options of wrong) {
-    const error = throwsWith(
-      "invalid_argument",
-      () => new Producer(new FakePartition(), options as ProducerOptions),
-    );
-    assert(error.message.includes(Object.keys(options as object)[0]), error.message);
+    const [name] = Object.keys(options as object);
+    throwsWith("invalid_argument", () => unprepared(options as ProducerOptions), name);
   }
 });
 
 Deno.test("a callback that throws does not make a delivered message look like a failed one", async () => {
-  const partition = new FakePartition();
+  const { partition, producer } = await prepared();
   const thrown: unknown[] = [];
   const { clock } = partition;
   const nextTurn = clock.nextTurn.bind(clock);
@@ -288,8 +277,6 @@ Deno.test("a callback that throws does not make a delivered message look like a 
         thrown.push(error);
       }
     });
-  const producer = new Producer(partition, {});
-  await producer.prepare("t");
   const own = new Error("a fault of the program");
   producer.enqueue("t", { value: "a" }, () => {
     throw own;
@@ -302,20 +289,13 @@ Deno.test("a callback that throws does not make a delivered message look like a 
 });
 
 Deno.test("a topic that is made again gets a producer's next messages, the first included, once and in order", async () => {
-  const partition = new FakePartition(3);
-  const producer = new Producer(partition, { lingerMs: 1 });
-  for (let at = 0; at < 20; at += 1) {
-    await partition.settle(producer.send("t", { value: utf8(`old ${at}`) }));
-  }
+  const { partition, producer } = unprepared({ lingerMs: 1 }, new FakePartition(3));
+  const send = (value: string) => partition.settle(producer.send("t", { value }));
+  for (const value of numbered(20)) await send(`old ${value}`);
   partition.replace();
-  const first = producer.send("t", { value: utf8("first") });
-  await partition.settle(first);
-  assertEquals((await first).offset, 0);
-  for (let at = 0; at < 20; at += 1) {
-    await partition.settle(producer.send("t", { value: utf8(`new ${at}`) }));
-  }
-  const expected = ["first", ...Array.from({ length: 20 }, (_, at) => `new ${at}`)];
-  assertEquals(partition.log, expected);
+  assertEquals((await send("first")).offset, 0);
+  for (const value of numbered(20)) await send(value);
+  assertEquals(partition.log, ["first", ...numbered(20)]);
   await partition.settle(producer.stop());
 });
 
@@ -339,7 +319,7 @@ Deno.test("a batch whose time is over before it was sent fails as unavailable, a
 });
 
 Deno.test("while no route is to be had a producer asks for one a few times a second", async () => {
-  const partition = new FakePartition();
+  const { partition, producer } = unprepared();
   const { route } = partition;
   let asked = 0;
   partition.route = () => {
@@ -347,15 +327,13 @@ Deno.test("while no route is to be had a producer asks for one a few times a sec
     if (partition.clock.nowMs > 10_000) return route.call(partition);
     return Promise.reject(new TrilogError("unavailable", "Cannot use t/0: no broker"));
   };
-  const producer = new Producer(partition, {});
   await partition.settle(producer.send("t", { value: "a" }));
   assert(asked < 200, `asked ${asked} times`);
   await partition.settle(producer.stop());
 });
 
 Deno.test("a topic that is made again gets each message once, also where an answer is lost just then", async () => {
-  const partition = new FakePartition();
-  const producer = new Producer(partition, { batchBytes: 1 });
+  const { partition, producer } = unprepared({ batchBytes: 1 });
   // After a refusal the next messages have the first sequence numbers of another identity.
   partition.refusal = new TrilogError("invalid_batch", "Cannot append batch: broken");
   await partition.settle(assertRejects(() => producer.send("t", { value: "refused" })));

@@ -5,8 +5,7 @@ import { sleep } from "../../../lib/base/clock.ts";
 import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
-import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
+import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { produceAnswer } from "../../../lib/queue/partition/commands.ts";
 import type { PartitionAccess } from "../../../lib/queue/client/access.ts";
@@ -39,7 +38,7 @@ export class FakePartition implements PartitionAccess {
   }
 
   topic(name: string) {
-    const place = { groupId: this.groupId, epoch: 0, replicas: ["b1"], leader: "b1" };
+    const place = { groupId: this.groupId, epoch: 0 };
     return Promise.resolve(topicOf(name, 1, 1, place));
   }
 
@@ -88,8 +87,8 @@ export class FakePartition implements PartitionAccess {
     return sleep(this.clock, delayMs);
   }
 
-  async settle(promise: Promise<unknown>): Promise<void> {
-    await this.clock.settle(promise);
+  settle<T>(promise: Promise<T>): Promise<T> {
+    return this.clock.settle(promise);
   }
 
   private async lost(deadlineMs: number): Promise<never> {
@@ -111,11 +110,16 @@ export class FakePartition implements PartitionAccess {
   }
 }
 
-/** A partition, and a producer that knows its topic. */
+/** A partition, and a producer that has not looked its topic up yet. */
+export function unprepared(options: ProducerOptions = {}, partition = new FakePartition()) {
+  return { partition, producer: new Producer(partition, options) };
+}
+
+/** The same when it has. */
 export async function prepared(options: ProducerOptions = {}, partition = new FakePartition()) {
-  const producer = new Producer(partition, options);
-  await producer.prepare("t");
-  return { partition, producer };
+  const both = unprepared(options, partition);
+  await both.producer.prepare("t");
+  return both;
 }
 
 export interface Result {

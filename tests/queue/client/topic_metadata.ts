@@ -1,4 +1,5 @@
 import type {
+  BrokerMetadata,
   ClusterMetadata,
   PartitionMetadata,
   TopicMetadata,
@@ -34,3 +35,9 @@ export const NO_METADATA: ClusterMetadata = {
   brokers: [],
   managers: [],
 };
+
+/** The broker `bN` at `bN:1`, with the replica id `rN`. */
+export function brokerOf(number: number, more: Partial<BrokerMetadata> = {}): BrokerMetadata {
+  const id = `b${number}`;
+  return { id, replicaId: `r${number}`, address: `${id}:1`, rack: "", alive: true, ...more };
+}

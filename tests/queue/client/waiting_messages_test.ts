@@ -7,12 +7,9 @@ import { FakePartition, numbered, prepared } from "./producer_world.ts";
 
 Deno.test("messages that are sent while their topic is being looked up stay in order", async () => {
   for (const turns of [0, 20]) {
-    const partition = new FakePartition();
-    const topic = partition.topic.bind(partition);
-    partition.topic = async (name) => {
+    const partition = foundAfter(async () => {
       for (let turn = 0; turn < turns; turn += 1) await undefined;
-      return await topic(name);
-    };
+    });
     const producer = new Producer(partition, {});
     const texts = numbered(100);
     for (const value of texts.slice(0, 98)) {
@@ -109,8 +106,7 @@ Deno.test("a message waits for its topic as long as a delivery may take, and no 
     });
     const producer = new Producer(partition, { deliveryMs: 30_000 });
     const outcome = producer.send("t", { value: "a" }).then(() => "sent", ({ code }) => code);
-    await partition.settle(outcome);
-    assertEquals(await outcome, awayMs === 20_000 ? "sent" : "unavailable");
+    assertEquals(await partition.settle(outcome), awayMs === 20_000 ? "sent" : "unavailable");
     await partition.settle(producer.stop());
   }
 });

@@ -16,12 +16,10 @@ function members(ids: string, ...topics: string[]): Subscriber[] {
 
 /** `a: x0 x1 | b: x2`. */
 function textOf(result: ReadonlyMap<string, string>): string {
-  const byMember = new Map<string, string[]>();
-  for (const [partition, member] of result) {
-    byMember.set(member, [...byMember.get(member) ?? [], partition]);
-  }
-  return [...byMember.keys()].sort()
-    .map((member) => `${member}: ${byMember.get(member)!.sort().join(" ")}`).join(" | ");
+  const byMember = Map.groupBy(result.keys(), (partition) => result.get(partition)!);
+  return [...byMember].map(([member, own]) => `${member}: ${own.sort().join(" ")}`).sort().join(
+    " | ",
+  );
 }
 
 interface Case {
@@ -211,19 +209,13 @@ Deno.test("random comings and goings of like members move no more partitions tha
       const expected = joins ? Math.floor(total / ids.length) : orphaned;
       const moved = moves(before, result);
       const what = `seed ${seed} step ${step}: ${previous.length} to ${ids.length} members`;
-      assert(
-        moved <= expected + (joins ? 1 : 0),
-        `${what}, ${moved} moved and ${expected} were expected`,
-      );
+      assert(moved <= expected + (joins ? 1 : 0), `${what}, ${moved} moved, not ${expected}`);
     }
   }
 });
 
 Deno.test("a large group whose members differ in one topic each is divided without stopping the managers", () => {
-  const topics = Array.from({ length: 64 }, (_, topic) => ({
-    name: `t${topic}`,
-    partitions: Array.from({ length: 64 }, (_, partition) => `p/${topic}/${partition}`),
-  }));
+  const topics = Array.from({ length: 64 }, (_, at) => topic(`t${at}/`, 64));
   const members = Array.from({ length: 512 }, (_, at) => ({
     id: `m${at}`,
     topics: topics.map(({ name }) => name).filter((_, topic) => at === 0 || topic !== at % 64),
@@ -234,9 +226,8 @@ Deno.test("a large group whose members differ in one topic each is divided witho
   const startMs = processorMs();
   const given = assign("round_robin", members, topics, holders);
   const tookMs = processorMs() - startMs;
-  const counts = new Map<string, number>();
-  for (const id of given.values()) counts.set(id, (counts.get(id) ?? 0) + 1);
-  assertEquals([counts.size, Math.max(...counts.values())], [512, 9]);
+  const counts = loads(given, members.map(({ id }) => id)).filter((count) => count > 0);
+  assertEquals([counts.length, Math.max(...counts)], [512, 9]);
   // It took 18 seconds when members were looked up by name.
   assert(tookMs < 5_000, `${Math.round(tookMs)} ms`);
 });

@@ -26,6 +26,7 @@ import {
 import { deleteGroup } from "../../../lib/queue/metadata/group_removal.ts";
 import { alterTopic, deleteTopic } from "../../../lib/queue/metadata/topics.ts";
 import { type Cluster, clusterOf, joining } from "../metadata/fixture.ts";
+import { processorMs } from "../../processor_time.ts";
 import { throwsWith } from "../../refusals.ts";
 
 /** A topic `t`, and a group `g` that these have joined one after the other. */
@@ -36,9 +37,7 @@ function clusterWith(partitions: number, ...members: string[]): Cluster {
 }
 
 function group(cluster: Cluster, name = "g"): ConsumerGroup {
-  const found = cluster.machine.state.groups.get(name);
-  if (found === undefined) throw new Error(`no group ${name}`);
-  return found;
+  return cluster.machine.state.groups.get(name)!;
 }
 
 /** `0:a@1 1:a@1>b`: owner, generation, and the next owner. */
@@ -186,14 +185,19 @@ Deno.test("groups and members are bounded, and those beyond the bounds are refus
   throwsWith("invalid_argument", crowded);
 });
 
-Deno.test("attack: a client that makes many groups of all partitions", () => {
+/** Groups `first`, `g1`, ... of 1,024 partitions each; the cluster has room for so many more. */
+function nearlyFull(room: number) {
   const cluster = clusterWith(1_024);
   cluster.run(joinGroup, joining("a", { group: "first" }));
   const groups = cluster.machine.state.groups as Map<string, ConsumerGroup>;
-  const most = limits.groupsPartitions / 1_024;
-  for (let at = 1; at < most; at += 1) {
+  for (let at = 1; at < limits.groupsPartitions / 1_024 - room; at += 1) {
     groups.set(`g${at}`, { ...group(cluster, "first"), name: `g${at}` });
   }
+  return { cluster, groups };
+}
+
+Deno.test("attack: a client that makes many groups of all partitions", () => {
+  const { cluster } = nearlyFull(0);
   const oneMore = () => cluster.run(joinGroup, joining("a", { group: "one-more" }));
   throwsWith("too_many_groups", oneMore);
   cluster.run(joinGroup, joining("b", { group: "first" }));
@@ -294,6 +298,38 @@ Deno.test("a member that returns after one of its topics was deleted consumes th
   cluster.createTopic("u", 1);
   cluster.run(settleGroups, { groups: ["g"] });
   assertEquals(group(cluster).partitions.length, 3);
+});
+
+Deno.test("members of many groups that join together are judged by each other, at one look", () => {
+  const { cluster, groups } = nearlyFull(2);
+  let looks = 0;
+  groups.values = () => {
+    looks += 1;
+    return Map.prototype.values.call(groups);
+  };
+  const joins = ["x", "y", "z"]
+    .map((name) => ({ fields: joining("a", { group: name }), returning: false }));
+  const { refusals } = cluster.run(joinMembers, { joins });
+  const codes = refusals.map((refusal) => refusal?.code ?? null);
+  assertEquals(codes, [null, null, "too_many_groups"]);
+  assertEquals(looks, 1);
+});
+
+Deno.test("attack: thousands of members take one place of a large group after each other", () => {
+  const cluster = clusterOf(3, 1);
+  const topics = ["t", "u", "v", "w"];
+  for (const topic of topics) cluster.createTopic(topic, limits.topicPartitions);
+  cluster.run(joinGroup, joining("a", { topics, instance: "one" }));
+  const joins = Array.from({ length: 8_000 }, (_, at) => ({
+    fields: joining(`m${at}`, { topics, instance: "one" }),
+    returning: false,
+  }));
+  const startMs = processorMs();
+  cluster.run(joinMembers, { joins });
+  const tookMs = Math.round(processorMs() - startMs);
+  assertEquals(cluster.machine.state.groups.get("g")?.members.map(({ id }) => id), ["m7999"]);
+  // All managers wait meanwhile.
+  assert(tookMs < 1_500, `${tookMs} ms`);
 });
 
 const memberNames = ["a", "b", "c", "d"];

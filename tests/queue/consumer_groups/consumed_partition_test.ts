@@ -4,19 +4,9 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import type { PartitionRequests } from "../../../lib/queue/client/access.ts";
 import { ConsumedPartition } from "../../../lib/queue/client/consumed_partition.ts";
+import { consumerSettings } from "../../../lib/queue/client/consumer_options.ts";
 import type { FetchRequest } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../virtual_time.ts";
-
-const OPTIONS = {
-  group: "g",
-  member: "m",
-  from: "earliest",
-  autoCommit: false,
-  maxBytes: 1_000,
-  patienceMs: Infinity,
-  revokeMs: 5_000,
-  until: () => Infinity,
-} as const;
 
 /**
  * Seeks to 7 so many microtask turns after the answer that there is nothing at the committed offset
@@ -39,12 +29,15 @@ async function seekAfter(turns: number, onBehind: "earliest" | "fail"): Promise<
     partitionRequest: (_topic, _partition, { name }, request) => answer(name, request),
   } as PartitionRequests;
   const grant = { topic: "t", partition: 0, groupId: "p/1/0", generation: 1, born: 1 };
-  const partition = new ConsumedPartition(
-    access,
-    { ...grant, revoked: false },
-    { ...OPTIONS, onBehind, signal: new AbortController().signal },
-    { onNews: () => {}, onEnded: () => {}, onFailed: () => {} },
-  );
+  const partition = new ConsumedPartition(access, { ...grant, revoked: false }, {
+    ...consumerSettings({ onBehind, autoCommit: false }),
+    group: "g",
+    member: "m",
+    signal: new AbortController().signal,
+    onNews: () => {},
+    onEnded: () => {},
+    onFailed: () => {},
+  });
   const seekLater = async () => {
     for (let turn = 0; turn < turns; turn += 1) await undefined;
     partition.seek(7);

@@ -3,15 +3,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Loss } from "../../../lib/queue/client/consumer_options.ts";
-import { produceToAll, worldWithMessages } from "../client/consumer_world.ts";
+import { produceToAll, second, valuesOf, worldWithMessages } from "../client/consumer_world.ts";
 import { keeping } from "../partition/support.ts";
-
-const second = 1_000;
-
-/** Values of the first messages of partition 0. */
-function numbered(count: number): string[] {
-  return Array.from({ length: count }, (_, at) => `0:${at}`);
-}
 
 Deno.test("beyond the end a consumer fails, or goes on where its options say", async () => {
   for (const onBehind of ["fail", "earliest", "latest"] as const) {
@@ -19,13 +12,12 @@ Deno.test("beyond the end a consumer fails, or goes on where its options say", a
       await using world = await worldWithMessages(1, 5);
       const partition = world.partition("t", 0);
       partition.applier.command(keeping("g", 50, { born: 1, member: "kafka" }));
-      const beyond = world.consume(["t"], { onBehind, until: () => until });
-      await world.pass(second);
+      const beyond = await world.started({ onBehind, until: () => until });
       if (onBehind === "fail") {
         assert(beyond.end instanceof TrilogError);
         assert(/at offset 50 .* ends at 5/.test(beyond.end.message), beyond.end.message);
       } else {
-        assertEquals(beyond.values, onBehind === "earliest" ? numbered(5) : []);
+        assertEquals(beyond.values, onBehind === "earliest" ? valuesOf(0, 0, 5) : []);
         await world.settle(beyond.consumer.stop());
         assertEquals(partition.committed(), 5);
       }
@@ -39,9 +31,8 @@ Deno.test("a consumer tells of messages that were lost, and goes on behind them"
   partition.applier.command({ kind: "advance", offset: 100 });
   produceToAll(world, 1, 5, 1);
   const losses: Loss[] = [];
-  const member = world.consume(["t"], { onLoss: (loss) => losses.push(loss) });
-  await world.pass(second);
-  assertEquals(member.values, numbered(6));
+  const member = await world.started({ onLoss: (loss) => losses.push(loss) });
+  assertEquals(member.values, valuesOf(0, 0, 6));
   assertEquals(losses, [{ topic: "t", partition: 0, from: 5, to: 100 }]);
 });
 
@@ -51,7 +42,7 @@ Deno.test("a group comes to the end though the last messages were aborted", asyn
   partition.abort(4);
   const member = world.consume(["t"]);
   await world.pass(10 * second);
-  assertEquals([member.values, partition.committed()], [numbered(3), 7]);
+  assertEquals([member.values, partition.committed()], [valuesOf(0, 0, 3), 7]);
   partition.abort(2);
   await world.pass(10 * second);
   assertEquals(partition.committed(), 9);

@@ -8,15 +8,16 @@ import type { TopicPartition } from "../../../lib/queue/client/consumer_options.
 import { deleteTopicMethod, groupHeartbeatMethod } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith, throwsWith } from "../../refusals.ts";
 import {
+  type Member,
   produceTo,
   produceToAll,
   repeatedBy,
+  second,
   World,
   worldWith,
   worldWithMessages,
 } from "../client/consumer_world.ts";
 
-const second = 1_000;
 /** No commit tick comes within a test. */
 const NO_TICK = { autoCommitMs: 3_600 * second } as const;
 
@@ -28,8 +29,7 @@ function numbersOf(places: readonly TopicPartition[]): number[] {
 async function worldBehind(partitions: number): Promise<World> {
   const world = await worldWith(partitions);
   produceTo(world, 0, 0, 5);
-  const first = world.consume(["t"]);
-  await world.pass(second);
+  const first = await world.started();
   await world.settle(first.consumer.stop());
   produceTo(world, 0, 5, 5);
   produceTo(world, 0, 10, 5);
@@ -40,8 +40,7 @@ async function worldBehind(partitions: number): Promise<World> {
 Deno.test("a partition that fails is heard of within a second, whatever backlog another has", async () => {
   await using world = await worldBehind(2);
   produceTo(world, 1, 0, 1_000);
-  const member = world.join(["t"]);
-  member.iterate(() => sleep(world.clock, 100));
+  const member = world.join(["t"]).iterate(() => sleep(world.clock, 100));
   const startedMs = world.clock.monotonicMs();
   await world.until("the error", () => member.end !== null);
   assert(world.clock.monotonicMs() - startedMs < second, "long before the backlog of 100 s ends");
@@ -73,10 +72,8 @@ Deno.test("a partition that failed does not hold up the end of the others", asyn
 
 Deno.test("a rebalance in peace repeats nothing, and does not wait for the next commit tick", async () => {
   await using world = await worldWithMessages(4, 250);
-  const first = world.consume(["t"], NO_TICK);
-  await world.until("all messages", () => first.seen.length === 1_000);
-  const late = world.consume(["t"], NO_TICK);
-  await world.pass(second);
+  const first = await world.consumed(1_000, NO_TICK);
+  const late = await world.started(NO_TICK);
   assertEquals([first.assigned.length, late.assigned.length], [2, 2], "it took less than a second");
   produceToAll(world, 4, 250, 10);
   await world.pass(second);
@@ -89,8 +86,7 @@ Deno.test("a message in hand when its partition is to go is committed once it is
   const first = world.join(["t"], NO_TICK);
   first.iterate(() => sleep(first.process.clock, 300));
   await world.pass(second);
-  const late = world.consume(["t"], NO_TICK);
-  await world.pass(second);
+  const late = await world.started(NO_TICK);
   assertEquals([first.assigned.length, late.assigned.length], [1, 1]);
   await world.until("all messages", () => first.seen.length + late.seen.length >= 40);
   assertEquals(repeatedBy(first, late), []);
@@ -100,8 +96,7 @@ Deno.test("a message in hand when its partition is to go is committed once it is
 
 Deno.test("a commit whose answers are lost while its partition is to go is repeated until it is done", async () => {
   await using world = await worldWithMessages(2, 50);
-  const first = world.consume(["t"], { ...NO_TICK, revokeMs: 60 * second });
-  await world.pass(second);
+  const first = await world.started({ ...NO_TICK, revokeMs: 60 * second });
   let lost = 0;
   world.loses = (method) => method === "broker.commit" && (lost += 1) <= 2;
   const late = world.consume(["t"], NO_TICK);
@@ -113,7 +108,7 @@ Deno.test("a commit whose answers are lost while its partition is to go is repea
 Deno.test("listeners hear of partitions before their first message and before they go", async () => {
   await using world = await worldWithMessages(2, 3);
   const heard: string[] = [];
-  const first = world.join(["t"], {
+  const first: Member = world.consume(["t"], {
     autoCommit: false,
     onAssigned: async (partitions) => {
       await sleep(world.clock, 200);
@@ -125,12 +120,10 @@ Deno.test("listeners hear of partitions before their first message and before th
       await first.consumer.commit();
     },
   });
-  first.iterate();
   await world.pass(2 * second);
   assertEquals(heard, ["+0,1 seen 0"]);
   assertEquals(first.seen.length, 6);
-  const late = world.consume(["t"], { autoCommit: false });
-  await world.pass(second);
+  const late = await world.started({ autoCommit: false });
   const moved = late.assigned.map((place) => Number(place.slice(2)));
   assertEquals([heard[1], moved.length], [`-${moved}`, 1]);
   assertEquals(late.values, [], "what the first had handed out was committed by its listener");
@@ -145,11 +138,8 @@ Deno.test("partitions that are another member's already are lost, not revoked", 
   const note = (sign: string) => (partitions: readonly TopicPartition[]) =>
     void heard.push(`${sign}${numbersOf(partitions)}`);
   const options = { sessionTimeoutMs: second, onRevoked: note("-"), onLost: note("!") };
-  const paused = world.consume(["t"], options);
-  await world.pass(second);
-  paused.process.pause();
-  await world.pass(4 * second);
-  paused.process.goOn();
+  const paused = await world.started(options);
+  await world.pause(paused, 4 * second);
   await world.pass(2 * second);
   assertEquals(heard, ["!0,1"]);
   await world.managers.ask(deleteTopicMethod, { requestId: "delete", name: "t" });
@@ -160,13 +150,11 @@ Deno.test("partitions that are another member's already are lost, not revoked", 
 Deno.test("what a listener throws is heard of once, and the partitions come and go all the same", async () => {
   await using world = await worldWithMessages(1, 3);
   const own = new Error("a fault of the program");
-  const member = world.join(["t"], {
+  const member = await world.started({
     onAssigned: () => {
       throw own;
     },
   });
-  member.iterate();
-  await world.pass(second);
   assertEquals(member.end as unknown, own);
   member.iterate();
   await world.pass(second);
@@ -176,8 +164,7 @@ Deno.test("what a listener throws is heard of once, and the partitions come and 
 Deno.test("a listener that never resolves delays a partition and the end by revokeMs at most", async () => {
   await using world = await worldWith(2);
   const stuck = new Promise<void>(() => {});
-  const first = world.consume(["t"], { revokeMs: second, onRevoked: () => stuck });
-  await world.pass(second);
+  const first = await world.started({ revokeMs: second, onRevoked: () => stuck });
   const late = world.consume(["t"]);
   await world.pass(second / 2);
   assertEquals(late.assigned.length, 0);
@@ -191,12 +178,11 @@ Deno.test("a listener that never resolves delays a partition and the end by revo
 Deno.test("after a listener that never resolves a consumer goes on with what it is granted next", async () => {
   await using world = await worldWith(2);
   const heard: string[] = [];
-  const first = world.consume(["t"], {
+  const first = await world.started({
     revokeMs: second,
     onRevoked: () => new Promise<void>(() => {}),
     onAssigned: (partitions) => void heard.push(`${partitions.length} assigned`),
   });
-  await world.pass(second);
   const late = world.consume(["t"]);
   await world.pass(3 * second);
   await world.settle(late.consumer.stop());
@@ -208,8 +194,7 @@ Deno.test("after a listener that never resolves a consumer goes on with what it 
 
 Deno.test("a paused partition hands out nothing and stays; resumed it goes on where it was", async () => {
   await using world = await worldWith(2);
-  const member = world.consume(["t"]);
-  await world.pass(second);
+  const member = await world.started();
   member.consumer.pause([{ topic: "t", partition: 0 }]);
   assertEquals(numbersOf(member.consumer.paused), [0]);
   produceToAll(world, 2, 0, 10);
@@ -226,8 +211,7 @@ Deno.test("a paused partition hands out nothing and stays; resumed it goes on wh
 
 Deno.test("a seek forward skips and is committed, a seek back repeats and commits no less", async () => {
   await using world = await worldWithMessages(1, 10);
-  const member = world.consume(["t"]);
-  await world.pass(second);
+  const member = await world.started();
   member.consumer.seek("t", 0, 4);
   await world.pass(3 * second);
   assertEquals(member.values.slice(10), [4, 5, 6, 7, 8, 9].map((at) => `0:${at}`));
@@ -258,12 +242,11 @@ Deno.test("a seek while a message is in hand counts it as done and hands out fro
 
 Deno.test("onAssigned may seek, so that a program keeps its own positions", async () => {
   await using world = await worldWithMessages(2, 10);
-  const member = world.join(["t"], {
+  const member: Member = world.consume(["t"], {
     onAssigned: (partitions) => {
       for (const { topic, partition } of partitions) member.consumer.seek(topic, partition, 8);
     },
   });
-  member.iterate();
   await world.pass(second);
   assertEquals(member.values.sort(), ["0:8", "0:9", "1:8", "1:9"]);
   await world.settle(member.consumer.stop());
@@ -294,8 +277,7 @@ Deno.test("a consumer with an end reads on in a partition that returns from its 
   });
   first.iterate(() => sleep(world.clock, 50));
   await world.until("the first messages", () => first.seen.length === 4);
-  const late = world.consume(["t"], untilTen);
-  await world.pass(second);
+  const late = await world.started(untilTen);
   assertEquals([first.end, late.values], [null, []]);
   await world.settle(late.consumer.stop());
   await world.until("the end", () => first.end !== null);
@@ -312,13 +294,12 @@ Deno.test("a consumer with an end waits until the managers have taken what it re
       return await handle(params, call);
     });
   }
-  const first = world.join(["t"], {
+  const first: Member = world.consume(["t"], {
     until: () => 10,
     onAssigned: (places) => {
       if (places.length === 2) first.consumer.pause([{ topic: "t", partition: 1 }]);
     },
   });
-  first.iterate();
   await world.until("the end of one", () => first.seen.length === 10);
   const late = world.consume(["t"]);
   await world.until("the release", () => first.assigned.length === 1);
@@ -339,9 +320,8 @@ Deno.test("arguments that cannot be used are refused by name", async () => {
     { name: "two words" },
   ];
   for (const options of wrong) {
-    const error = assertThrows(() => world.join(["t"], options as { maxBytes: number }));
-    assert(error instanceof TrilogError && error.code === "invalid_argument");
-    assert(error.message.includes(Object.keys(options)[0]), error.message);
+    const [name] = Object.keys(options);
+    throwsWith("invalid_argument", () => world.join(["t"], options as { maxBytes: number }), name);
   }
   const { consumer } = world.join(["t"]);
   assertThrows(() => world.join(["../t"]), TrilogError, "topics");
@@ -350,8 +330,7 @@ Deno.test("arguments that cannot be used are refused by name", async () => {
 
 Deno.test("a seek beyond the end is an error, and after a seek back commits go on", async () => {
   await using world = await worldWithMessages(1, 10);
-  const member = world.consume(["t"]);
-  await world.pass(second);
+  const member = await world.started();
   member.consumer.seek("t", 0, 1_000);
   await world.pass(3 * second);
   member.assertFailed("offset_out_of_range");

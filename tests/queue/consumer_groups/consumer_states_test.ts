@@ -8,13 +8,12 @@ import {
   type Member,
   produceToAll,
   repeatedBy,
+  second,
   World,
   worldWith,
   worldWithMessages,
 } from "../client/consumer_world.ts";
 import { rejectsWith } from "../../refusals.ts";
-
-const second = 1_000;
 
 /** Loses the answers of the first `count` requests of a method; says how many it lost. */
 function loseFirst(world: World, method: string, count: number): () => number {
@@ -39,8 +38,7 @@ const FENCE = { kind: "claim", group: "g", generation: 1_000, born: 1, member: "
 Deno.test("joining: a join whose answer is lost is repeated under the same name", async () => {
   await using world = await worldWithMessages(1, 3);
   const lost = loseFirst(world, "manager.join_group", 2);
-  const member = world.consume(["t"]);
-  await world.until("the messages", () => member.seen.length === 3);
+  await world.consumed(3);
   assertEquals([lost(), membersOf(world).length], [2, 1]);
 });
 
@@ -65,15 +63,13 @@ Deno.test("joining: a consumer that was never asked for a message joins nothing"
 Deno.test("assigned: a claim whose answer is lost is repeated, and nothing is skipped", async () => {
   await using world = await worldWithMessages(1, 3);
   const lost = loseFirst(world, "broker.claim", 2);
-  const member = world.consume(["t"]);
-  await world.until("the messages", () => member.seen.length === 3);
+  const member = await world.consumed(3);
   assertEquals([lost(), repeatedBy(member)], [2, []]);
 });
 
 Deno.test("assigned: lost heartbeats within the session change nothing", async () => {
   await using world = await worldWith(2);
-  world.consume(["t"], { sessionTimeoutMs: 8 * second });
-  await world.pass(second);
+  await world.started({ sessionTimeoutMs: 8 * second });
   const before = [membersOf(world), claimsOf(world, 2)];
   const lost = loseFirst(world, "manager.group_heartbeat", 2);
   await world.pass(20 * second);
@@ -83,10 +79,8 @@ Deno.test("assigned: lost heartbeats within the session change nothing", async (
 
 Deno.test("revoking: a partition that returns before it was released goes on where it was", async () => {
   await using world = await worldWithMessages(2, 4);
-  const first = world.consume(["t"], { autoCommit: false, revokeMs: 60 * second });
-  await world.until("the messages", () => first.seen.length === 8);
-  const late = world.consume(["t"]);
-  await world.pass(second);
+  const first = await world.consumed(8, { autoCommit: false, revokeMs: 60 * second });
+  const late = await world.started();
   assertEquals([first.assigned.length, late.assigned.length], [2, 0], "nothing is committed");
   produceToAll(world, 2, 4, 1);
   await world.pass(second);
@@ -98,8 +92,7 @@ Deno.test("revoking: a partition that returns before it was released goes on whe
 
 Deno.test("revoking: a release whose answer is lost is repeated by the next heartbeat", async () => {
   await using world = await worldWithMessages(2, 4);
-  const first = world.consume(["t"]);
-  await world.until("the messages", () => first.seen.length === 8);
+  const first = await world.consumed(8);
   const late = world.join(["t"]);
   world.loses = (method) => method === "manager.group_heartbeat" && world.random.chance(0.5);
   late.iterate();
@@ -122,8 +115,7 @@ Deno.test("revoking: a program that does not return in time loses the partition 
 
 Deno.test("fenced: a partition's fence is heard of before the managers say anything", async () => {
   await using world = await worldWithMessages(1, 4);
-  const member = world.consume(["t"], { autoCommit: false });
-  await world.until("the messages", () => member.seen.length === 4);
+  const member = await world.consumed(4, { autoCommit: false });
   const partition = world.partition("t", 0);
   partition.run(FENCE);
   const error = await assertRejects(() => world.settle(member.consumer.commit()), TrilogError);
@@ -134,9 +126,7 @@ Deno.test("fenced: a commit is refused after an expulsion, also where commits ar
   await using world = await worldWithMessages(1, 4);
   const member = world.join(["t"], { autoCommitMs: 60 * second, sessionTimeoutMs: 2 * second });
   await world.settle(member.consumer.next());
-  member.process.pause();
-  await world.pass(4 * second);
-  member.process.goOn();
+  await world.pause(member, 4 * second);
   await world.until("the new membership", () => world.partition("t", 0).claims.length === 2);
   const error = await assertRejects(() => world.settle(member.consumer.commit()), TrilogError);
   assertEquals([error.code, world.partition("t", 0).committed()], ["fenced", null]);
@@ -159,8 +149,7 @@ Deno.test("a consumer that cannot go on leaves no timers behind, though it is no
 
 Deno.test("left: a leave whose answer is lost has left, and stop ends all the same", async () => {
   await using world = await worldWithMessages(1, 4);
-  const member = world.consume(["t"]);
-  await world.until("the messages", () => member.seen.length === 4);
+  const member = await world.consumed(4);
   world.loses = (method) => method === "manager.leave_group";
   await world.settle(member.consumer.stop());
   assertEquals([membersOf(world), world.partition("t", 0).committed()], [[], 4]);
@@ -168,8 +157,7 @@ Deno.test("left: a leave whose answer is lost has left, and stop ends all the sa
 
 Deno.test("left: where the commit at the end fails, stop says so and has left", async () => {
   await using world = await worldWithMessages(1, 4);
-  const member = world.consume(["t"]);
-  await world.until("the messages", () => member.seen.length === 4);
+  const member = await world.consumed(4);
   world.partition("t", 0).run(FENCE);
   const error = await assertRejects(() => world.settle(member.consumer.stop()), TrilogError);
   assertEquals([error.code, membersOf(world)], ["fenced", []]);
@@ -177,13 +165,12 @@ Deno.test("left: where the commit at the end fails, stop says so and has left", 
 
 Deno.test("left: nothing of a consumer that was stopped waits for anything any more", async () => {
   await using world = await worldWithMessages(2, 4);
-  const member = world.consume(["t"]);
-  await world.pass(second);
+  const member = await world.started();
   await world.settle(member.consumer.stop());
   await world.pass(10 * second);
-  const { asked } = member;
+  const { requests } = member.process;
   await world.pass(60 * second);
-  assertEquals(member.asked, asked, "no request is sent");
+  assertEquals(member.process.requests, requests, "no request is sent");
 });
 
 Deno.test("an instance that restarts takes its partitions back, and no others move", async () => {
@@ -210,10 +197,8 @@ Deno.test("an instance that restarts takes its partitions back, and no others mo
 Deno.test("an instance that stops keeps its partitions, but not those on their way to others", async () => {
   await using world = await worldWithMessages(2, 4);
   const options = { autoCommit: false, revokeMs: 60 * second, sessionTimeoutMs: 60 * second };
-  const first = world.consume(["t"], { ...options, instanceId: "one" });
-  await world.until("the messages", () => first.seen.length === 8);
-  const late = world.consume(["t"]);
-  await world.pass(second);
+  const first = await world.consumed(8, { ...options, instanceId: "one" });
+  const late = await world.started();
   assertEquals([first.assigned.length, late.assigned.length], [2, 0], "nothing is committed");
   await world.settle(first.consumer.stop());
   await world.pass(second);
@@ -245,8 +230,7 @@ Deno.test("fenced: of two processes with one instance the older one ends, howeve
   for (const sleptMs of [0, 5 * second]) {
     await using world = await worldWithMessages(2, 5);
     const options = { instanceId: "one", sessionTimeoutMs: 3 * second };
-    const older = world.consume(["t"], options);
-    await world.until("the messages", () => older.seen.length === 10);
+    const older = await world.consumed(10, options);
     if (sleptMs > 0) {
       older.process.pause();
       await world.pass(sleptMs);

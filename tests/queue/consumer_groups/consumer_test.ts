@@ -8,14 +8,13 @@ import {
 import { deleteTopicMethod } from "../../../lib/queue/protocol/mod.ts";
 import { rejectsWith } from "../../refusals.ts";
 import {
-  GROUP,
   type Member,
   produceToAll,
+  second,
+  valuesOf,
   worldWith,
   worldWithMessages,
 } from "../client/consumer_world.ts";
-
-const second = 1_000;
 
 /** All values of some members, sorted by partition and number. */
 function allValues(members: readonly Member[]): string[] {
@@ -27,10 +26,7 @@ function allValues(members: readonly Member[]): string[] {
 }
 
 function expected(partitions: number, count: number): string[] {
-  return Array.from(
-    { length: partitions },
-    (_, partition) => Array.from({ length: count }, (_, at) => `${partition}:${at}`),
-  ).flat();
+  return Array.from({ length: partitions }, (_, at) => valuesOf(at, 0, count)).flat();
 }
 
 Deno.test("a consumer alone gets everything in order, and stop commits it", async () => {
@@ -50,8 +46,7 @@ Deno.test("a consumer alone gets everything in order, and stop commits it", asyn
 });
 
 Deno.test("the message in hand is not committed until the next one is asked for", async () => {
-  await using world = await worldWith(1);
-  world.partition("t", 0).produce("0:0", "0:1", "0:2");
+  await using world = await worldWithMessages(1, 3);
   const member = world.join(["t"]);
   await world.settle(member.consumer.next());
   await world.settle(member.consumer.next());
@@ -59,8 +54,7 @@ Deno.test("the message in hand is not committed until the next one is asked for"
   assertEquals(world.partition("t", 0).committed(), 1);
   await world.settle(member.consumer.stop({ failed: true }));
   assertEquals(world.partition("t", 0).committed(), 1);
-  const next = world.consume(["t"]);
-  await world.pass(second);
+  const next = await world.started();
   assertEquals(next.values, ["0:1", "0:2"]);
 });
 
@@ -68,23 +62,22 @@ Deno.test("members divide the partitions, and those that stay are not claimed ag
   await using world = await worldWithMessages(4, 5);
   const first = world.consume(["t"]);
   await world.pass(2 * second);
-  const second_ = world.consume(["t"]);
+  const late = world.consume(["t"]);
   await world.pass(2 * second);
   produceToAll(world, 4, 5, 5);
   await world.pass(2 * second);
-  assertEquals(first.assigned.length, 2);
-  assertEquals(second_.assigned.length, 2);
-  assertEquals(allValues([first, second_]), expected(4, 10));
+  assertEquals([first.assigned.length, late.assigned.length], [2, 2]);
+  assertEquals(allValues([first, late]), expected(4, 10));
   for (let number = 0; number < 4; number += 1) {
-    const moved = second_.assigned.includes(`t/${number}`);
+    const moved = late.assigned.includes(`t/${number}`);
     assertEquals(world.partition("t", number).claims.length, moved ? 2 : 1);
   }
-  await world.settle(second_.consumer.stop());
+  await world.settle(late.consumer.stop());
   await world.pass(second);
   produceToAll(world, 4, 10, 5);
   await world.pass(second);
   assertEquals(first.assigned.length, 4);
-  assertEquals(allValues([first, second_]), expected(4, 15));
+  assertEquals(allValues([first, late]), expected(4, 15));
 });
 
 Deno.test("a killed member's partitions move within its session, from what it had committed", async () => {
@@ -104,16 +97,12 @@ Deno.test("a killed member's partitions move within its session, from what it ha
   const taken = other.values.filter((value) => value.startsWith(`${lost}:`));
   const committed = world.partition("t", lost).committed()!;
   assert(committed >= 10, "what it had handed out was committed");
-  assertEquals(
-    taken,
-    Array.from({ length: 15 - committed }, (_, at) => `${lost}:${committed + at}`),
-  );
+  assertEquals(taken, valuesOf(lost, committed, 15 - committed));
 });
 
 Deno.test("who waits for a killed member gets its messages, though the coordinator fails to answer", async () => {
   await using world = await worldWith(1);
-  const victim = world.consume(["t"], { sessionTimeoutMs: 20 * second });
-  await world.pass(second);
+  const victim = await world.started({ sessionTimeoutMs: 20 * second });
   victim.process.pause();
   produceToAll(world, 1, 0, 10);
   const next = world.consume(["t"], { until: () => 10 });
@@ -128,8 +117,7 @@ Deno.test("who waits for a killed member gets its messages, though the coordinat
 Deno.test("a member paused past its session cannot commit, and returns as another", async () => {
   await using world = await worldWithMessages(1, 10);
   const options = { sessionTimeoutMs: 2 * second, autoCommit: false };
-  const paused = world.consume(["t"], options);
-  await world.pass(second);
+  const paused = await world.started(options);
   assertEquals(paused.values.length, 10);
   paused.process.pause();
   const other = world.consume(["t"], options);
@@ -173,9 +161,7 @@ Deno.test("a short nap of a member delays what it hands out by one question", as
   const napping = world.join(["t"], { sessionTimeoutMs: 10 * second });
   napping.iterate(() => sleep(napping.process.clock, 200));
   await world.pass(900);
-  napping.process.pause();
-  await world.pass(6 * second);
-  napping.process.goOn();
+  await world.pause(napping, 6 * second);
   await world.pass(5 * second);
   assertEquals(napping.values, expected(1, 10), "it was not expelled and lost nothing");
 });
@@ -183,8 +169,7 @@ Deno.test("a short nap of a member delays what it hands out by one question", as
 Deno.test("a partition that moves waits until what was handed out of it is committed", async () => {
   await using world = await worldWithMessages(2, 4);
   const options = { autoCommit: false, revokeMs: 5 * second };
-  const first = world.consume(["t"], options);
-  await world.pass(second);
+  const first = await world.started(options);
   const late = world.consume(["t"], options);
   await world.pass(2 * second);
   assertEquals([first.assigned.length, late.assigned.length], [2, 0]);
@@ -197,8 +182,7 @@ Deno.test("a partition that moves waits until what was handed out of it is commi
 Deno.test("a member that does not commit in time loses the partition and gets an error", async () => {
   await using world = await worldWithMessages(2, 4);
   const options = { autoCommit: false, revokeMs: second };
-  const first = world.consume(["t"], options);
-  await world.pass(second);
+  const first = await world.started(options);
   const late = world.consume(["t"], options);
   await world.pass(4 * second);
   assertEquals(late.values.length, 4, "delivered again");
@@ -209,14 +193,12 @@ Deno.test("a member that does not commit in time loses the partition and gets an
 Deno.test("behind the trim a consumer ends with a clear error, or goes on where its options say", async () => {
   for (const onBehind of ["fail", "earliest", "latest"] as const) {
     await using world = await worldWithMessages(1, 5);
-    const first = world.consume(["t"]);
-    await world.pass(second);
+    const first = await world.started();
     await world.settle(first.consumer.stop());
     produceToAll(world, 1, 5, 5);
     produceToAll(world, 1, 10, 5);
     world.partition("t", 0).trim();
-    const behind = world.consume(["t"], { onBehind });
-    await world.pass(second);
+    const behind = await world.started({ onBehind });
     produceToAll(world, 1, 15, 1);
     await world.pass(second);
     if (onBehind === "fail") {
@@ -259,8 +241,7 @@ Deno.test("a consumer with an end stops there, across the partitions it owns", a
 
 Deno.test("partitions that are added are consumed, and those of a topic that is deleted are dropped", async () => {
   await using world = await worldWith(1);
-  const member = world.consume(["t"]);
-  await world.pass(second);
+  const member = await world.started();
   await world.addPartitions("t", 3);
   produceToAll(world, 3, 0, 2);
   await world.pass(second);
@@ -367,12 +348,11 @@ Deno.test("after pauses of any process and length, committed messages are not de
     const repeated: string[] = [];
     const members = [1, 2, 3].map(() => {
       const member = world.join(["t"], { sessionTimeoutMs: 2 * second, autoCommitMs: 100 });
-      member.iterate(({ partition, offset }) => {
+      return member.iterate(({ partition, offset }) => {
         const committed = world.partition("t", partition).committed() ?? 0;
         if (offset < committed) repeated.push(`${partition}/${offset} of ${committed}`);
         return sleep(member.process.clock, random.below(20));
       });
-      return member;
     });
     let produced = 0;
     for (let step = 0; step < 12; step += 1) {
@@ -394,13 +374,10 @@ Deno.test("with pauses and lost answers nothing is skipped, and all is committed
     await using world = await worldWith(4, seed);
     const { random } = world;
     let produced = 0;
-    const members: Member[] = [];
-    for (let at = 0; at < 3; at += 1) {
+    const members = [0, 1, 2].map((at) => {
       const named = random.chance(0.5) ? { instanceId: `member-${at}` } : {};
-      const options = { sessionTimeoutMs: 2 * second, autoCommitMs: 200, ...named };
-      const member = world.consume(["t"], options);
-      members.push(member);
-    }
+      return world.consume(["t"], { sessionTimeoutMs: 2 * second, autoCommitMs: 200, ...named });
+    });
     world.loss = 0.05;
     for (let step = 0; step < 12; step += 1) {
       const victim = random.pick(members);
@@ -414,7 +391,7 @@ Deno.test("with pauses and lost answers nothing is skipped, and all is committed
     await world.pass(30 * second);
     assertEquals(new Set(allValues(members)).size, 4 * produced, `seed ${seed}`);
     for (let number = 0; number < 4; number += 1) {
-      assertEquals(world.partition("t", number).committed(GROUP), produced, `seed ${seed}`);
+      assertEquals(world.partition("t", number).committed(), produced, `seed ${seed}`);
     }
   }
 });

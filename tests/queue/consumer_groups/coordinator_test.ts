@@ -11,7 +11,7 @@ import {
   reserveGenerationMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { groupOf, joinRequest, verifiersOf } from "../metadata/fixture.ts";
-import { managersOfGroups, second } from "../manager/manager_fixture.ts";
+import { type Managers, managersOfGroups, second } from "../manager/manager_fixture.ts";
 import { processorMs } from "../../processor_time.ts";
 import { rejectsWith } from "../../refusals.ts";
 
@@ -19,7 +19,7 @@ Deno.test("large groups in which nothing changes leave the leading manager its t
   using managers = await managersOfGroups();
   const topics = Array.from({ length: 64 }, (_, at) => `t${at}`);
   for (const topic of topics) await managers.createTopic(topic, undefined, 16);
-  const { state } = managers.servers.get("m1")!.machine;
+  const { state } = managers;
   const partitions = state.sortedTopics().flatMap((topic) =>
     topic.partitions.map(({ groupId }) => ({ groupId, owner: "m0", generation: 1, target: "m0" }))
   );
@@ -34,6 +34,13 @@ Deno.test("large groups in which nothing changes leave the leading manager its t
   assert(tookMs < 4_000, `${Math.round(tookMs)} ms`);
 });
 
+/** Managers that coordinate groups, with a topic `t`. */
+async function withTopic(partitions = 1): Promise<Managers> {
+  const managers = await managersOfGroups();
+  await managers.createTopic("t", undefined, partitions);
+  return managers;
+}
+
 function idsOf(members: number): string[] {
   return Array.from({ length: members }, (_, at) => `m${at}`);
 }
@@ -44,13 +51,12 @@ function returning(group: string, topics: readonly string[]) {
 }
 
 Deno.test("members that fall silent together are expelled together, and their group divided once", async () => {
-  using managers = await managersOfGroups();
-  await managers.createTopic("t", undefined, 16);
+  using managers = await withTopic(16);
   for (const { machine } of managers.servers.values()) {
     (machine.state.groups as Map<string, ConsumerGroup>).set("g", groupOf("g", idsOf(100), ["t"]));
   }
   managers.tellOfGroups();
-  const { state } = managers.servers.get("m1")!.machine;
+  const { state } = managers;
   await managers.pass(5 * second);
   const settled = state.counters.get("generation")!;
   await managers.pass(60 * second);
@@ -59,15 +65,14 @@ Deno.test("members that fall silent together are expelled together, and their gr
 });
 
 Deno.test("many large groups are divided a few at a time when their topics change", async () => {
-  using managers = await managersOfGroups();
-  await managers.createTopic("t", undefined, 1_000);
+  using managers = await withTopic(1_000);
   await managers.pass(second);
   for (const { machine } of managers.servers.values()) {
     const groups = machine.state.groups as Map<string, ConsumerGroup>;
     for (let at = 0; at < 30; at += 1) groups.set(`g${at}`, groupOf(`g${at}`, idsOf(1), ["t"]));
   }
   managers.tellOfGroups();
-  const { groups } = managers.servers.get("m1")!.machine.state;
+  const { groups } = managers.state;
   const divided = () =>
     [...groups.values()].filter(({ partitions }) => partitions.length > 0).length;
   await managers.pass(300);
@@ -77,8 +82,7 @@ Deno.test("many large groups are divided a few at a time when their topics chang
 });
 
 Deno.test("attack: heartbeats are held whose callers have gone", async () => {
-  using managers = await managersOfGroups();
-  await managers.createTopic("t");
+  using managers = await withTopic();
   const joining = { ...returning("g", ["t"]), sessionTimeoutMs: 60 * second };
   const { generation } = await managers.ask(joinGroupMethod, joining);
   const caller = new AbortController();
@@ -93,8 +97,7 @@ Deno.test("attack: heartbeats are held whose callers have gone", async () => {
 });
 
 Deno.test("attack: members that come or release together make a command that no frame can hold", async () => {
-  using managers = await managersOfGroups();
-  await managers.createTopic("t");
+  using managers = await withTopic();
   const names = Array.from({ length: 63 }, (_, at) => `${at}`.padEnd(limits.nameCharacters, "x"));
   const join = (group: string, topics = names) =>
     managers.call(joinGroupMethod, returning(group, ["t", ...topics]));
@@ -102,8 +105,7 @@ Deno.test("attack: members that come or release together make a command that no 
   await managers.clock.settle(Promise.all(groups.map((group) => join(group))));
   assertEquals(managers.servers.get("m2")!.machine.state.groups.size, groups.length);
   const heartbeats = groups.slice(0, 10).map((group) => {
-    const [{ groupId, generation }] = managers.servers.get("m1")!.machine.state.groups.get(group)!
-      .partitions;
+    const [{ groupId, generation }] = managers.state.groups.get(group)!.partitions;
     const released = Array.from({ length: 20_000 }, () => ({ groupId, generation }));
     const beat = { group, member: "m", generation: 0, released, maxWaitMs: 0, instance: null };
     return managers.call(groupHeartbeatMethod, beat);
@@ -121,9 +123,8 @@ Deno.test("attack: members that come or release together make a command that no 
 });
 
 Deno.test("attack: members that say much fill the memory of the managers", async () => {
-  using managers = await managersOfGroups();
-  await managers.createTopic("t");
-  const { state } = managers.servers.get("m1")!.machine;
+  using managers = await withTopic();
+  const { state } = managers;
   const long = "x".repeat(limits.nameCharacters);
   const large = groupOf("large", idsOf(500), Array(64).fill(long));
   const groups = state.groups as Map<string, ConsumerGroup>;
@@ -134,8 +135,7 @@ Deno.test("attack: members that say much fill the memory of the managers", async
 });
 
 Deno.test("attack: members that join at once say more than the managers can keep", async () => {
-  using managers = await managersOfGroups();
-  await managers.createTopic("t");
+  using managers = await withTopic();
   const topics = Array.from({ length: 64 }, (_, at) => `${at}`.padEnd(limits.nameCharacters, "x"));
   const join = (at: number) => managers.call(joinGroupMethod, returning(`g${at}`, topics));
   const joins = Array.from({ length: 1_200 }, (_, at) => join(at));
@@ -170,9 +170,8 @@ Deno.test("a member is admitted or refused by the newest rights", async () => {
 });
 
 Deno.test("many changes of groups in one turn are looked at together", async () => {
-  using managers = await managersOfGroups();
-  await managers.createTopic("t");
-  const groups = managers.servers.get("m1")!.machine.state.groups as Map<string, ConsumerGroup>;
+  using managers = await withTopic();
+  const groups = managers.state.groups as Map<string, ConsumerGroup>;
   let looks = 0;
   groups[Symbol.iterator] = () => {
     looks += 1;
@@ -189,8 +188,7 @@ Deno.test("many changes of groups in one turn are looked at together", async () 
 });
 
 Deno.test("a member leaves twice without harm, but no group that does not exist", async () => {
-  using managers = await managersOfGroups();
-  await managers.createTopic("t");
+  using managers = await withTopic();
   const member = { group: "g", member: "a" };
   const refused = await rejectsWith("no_such_group", () => managers.ask(leaveGroupMethod, member));
   assertEquals(refused.message, "Cannot leave group g: there is no such group");

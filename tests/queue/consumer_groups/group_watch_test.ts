@@ -1,7 +1,12 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { type Member, produceToAll, type World, worldWith } from "../client/consumer_world.ts";
+import {
+  type Member,
+  produceToAll,
+  second,
+  type World,
+  worldWith,
+} from "../client/consumer_world.ts";
 
-const second = 1_000;
 const sessionTimeoutMs = 8 * second;
 
 /** A member that has the only partition, with a message in hand and others to come. */

@@ -1,15 +1,14 @@
 /** A consumer group that grows by crowds, on virtual time. */
 
 import { assert, assertEquals } from "@std/assert";
-import { World } from "../client/consumer_world.ts";
+import { worldWith } from "../client/consumer_world.ts";
 
 const PARTITIONS = 150;
 
 Deno.test("a group that grows in stages settles in a second, and no partition ever has two members", async () => {
-  const world = await World.create();
-  await world.createTopic("t", PARTITIONS);
+  const world = await worldWith(PARTITIONS);
   for (const size of [60, 90, 120, PARTITIONS]) {
-    while (world.members.length < size) world.join(["t"]).iterate();
+    while (world.members.length < size) world.consume(["t"]);
     const startMs = world.clock.monotonicMs();
     await world.until(`a group of ${size} to settle`, () => {
       const held = world.members.flatMap(({ assigned }) => assigned);

@@ -182,8 +182,7 @@ Deno.test("a group beyond the cluster's limit is refused, and its client does no
 Deno.test("attack: many large groups, of which each is within its limit", async () => {
   using members = await KafkaMembers.start();
   const [a] = await stable(members, "a");
-  const { kafkaGroups } = members.managers.servers.get("m1")!.machine.state;
-  const groups = kafkaGroups as Map<string, KafkaGroup>;
+  const groups = members.managers.state.kafkaGroups as Map<string, KafkaGroup>;
   const [{ joined }] = groups.get("g")!.members;
   const assignment = new Uint8Array(limits.kafkaGroupBytes);
   for (let bytes = 0; bytes < limits.groupsBytes; bytes += assignment.length) {
@@ -208,22 +207,15 @@ Deno.test("attack: many large groups, of which each is within its limit", async 
 Deno.test("attack: large groups that are formed at the same time", async () => {
   using members = await KafkaMembers.start();
   const [a] = await stable(members, "a");
-  const { kafkaGroups } = members.managers.servers.get("m1")!.machine.state;
-  const groups = kafkaGroups as Map<string, KafkaGroup>;
-  const kept = {
-    joined: groups.get("g")!.members[0].joined,
-    assignment: new Uint8Array(2 ** 20),
-  };
+  const groups = members.managers.state.kafkaGroups as Map<string, KafkaGroup>;
+  const [{ joined }] = groups.get("g")!.members;
+  const kept = { joined, assignment: new Uint8Array(2 ** 20) };
   for (let at = 0; at < 60; at += 1) {
     groups.set(`g${at}`, { ...groups.get("g")!, name: `g${at}`, members: [kept] });
   }
   const metadata = "x".repeat(200_000);
-  const joins = await members.together(
-    Array.from(
-      { length: 40 },
-      (_, at) => members.member("b", { group: `new${at}`, metadata }).join(),
-    ),
-  );
+  const join = (at: number) => members.member("b", { group: `new${at}`, metadata }).join();
+  const joins = await members.together(Array.from({ length: 40 }, (_, at) => join(at)));
   const formed = joins.filter(({ refusal }) => refusal === "none").length;
   assert(formed > 10 && formed < 25, `${formed} groups`);
   assertEquals(await members.heartbeats(a), ["none"]);
@@ -333,10 +325,8 @@ Deno.test("a member that leaves while its generation begins is not waited for", 
 
 Deno.test("a member that restarts under its instance's name gets what it had at once", async () => {
   using members = await KafkaMembers.start();
-  const [a, b] = [
-    members.member("a", { instance: "one" }),
-    members.member("b", { instance: "two" }),
-  ];
+  const a = members.member("a", { instance: "one" });
+  const b = members.member("b", { instance: "two" });
   const [, before] = await members.together([a.takePart(), b.takePart()]);
   const again = members.member("b2", { instance: "two" });
   const [join] = await members.together([again.join()]);

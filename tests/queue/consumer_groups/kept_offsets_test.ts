@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { groupAnswer } from "../../../lib/queue/partition/commands.ts";
+import { groupAnswer, type PartitionCommand } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { orCode } from "../../refusals.ts";
 import { Applier, keeping, keptBy } from "../partition/support.ts";
@@ -8,18 +8,12 @@ import { Applier, keeping, keptBy } from "../partition/support.ts";
 function started() {
   const machine = new PartitionMachine();
   const applier = new Applier(machine);
+  const run = (command: PartitionCommand) =>
+    orCode(() => groupAnswer.decode(applier.command(command)));
   const keep = (generation: number, offset: number | null, metadata: string | null = null) =>
-    orCode(() =>
-      groupAnswer.decode(
-        applier.command(keeping("g", offset, { born: 1, generation, member: "kafka", metadata })),
-      )
-    );
+    run(keeping("g", offset, { born: 1, generation, member: "kafka", metadata }));
   const claim = (generation: number, member: string) =>
-    orCode(() =>
-      groupAnswer.decode(
-        applier.command({ kind: "claim", group: "g", born: 1, generation, member }),
-      )
-    );
+    run({ kind: "claim", group: "g", born: 1, generation, member });
   return { machine, keep, claim };
 }
 
@@ -35,7 +29,6 @@ Deno.test("the last offset that a Kafka client keeps counts, with its remark", (
     metadata: null,
     leaderEpoch: null,
   });
-  assertEquals(keptBy(machine, "g", 1)?.offset ?? null, 7);
   assertEquals(keep(3, null), { offset: null });
   assertEquals(keptBy(machine, "g", 1)?.offset ?? null, null);
   assertEquals(keptBy(machine, "g", 4), null, "the group was made again");

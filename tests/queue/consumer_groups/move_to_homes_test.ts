@@ -3,9 +3,9 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { homeOf } from "../../../lib/queue/client/homes.ts";
-import { encodeCommand as encodeHomeCommand } from "../../../lib/queue/groups/commands.ts";
 import { GroupMachine } from "../../../lib/queue/groups/machine.ts";
 import { decodeAnswer, encodeCommand } from "../../../lib/queue/metadata/command.ts";
+import type { GroupCommand } from "../../../lib/queue/metadata/group_state.ts";
 import { joinGroup, leaveGroup } from "../../../lib/queue/metadata/groups.ts";
 import {
   deleteGroupMethod,
@@ -19,10 +19,10 @@ import {
   takenGroupsMethod,
 } from "../../../lib/queue/protocol/mod.ts";
 import { KafkaMembers } from "../manager/kafka_group_fixture.ts";
-import { Managers } from "../manager/manager_fixture.ts";
+import { Managers, second } from "../manager/manager_fixture.ts";
 import { joining, joinRequest } from "../metadata/fixture.ts";
+import { HomeLog } from "./home_log.ts";
 
-const second = 1_000;
 const own = (member: string) => joinRequest(member, { group: "own" });
 const consistency = "linearizable";
 
@@ -58,11 +58,8 @@ Deno.test("live members go on when homes take over, whenever a home's leader die
     const [after] = await Promise.all([beat(managers, "a"), dying]);
     assertEquals(after, before, `after ${room} entries`);
     assertEquals(await managers.clock.settle(kafka.heartbeat()), "none");
-    assertEquals(await managers.clock.settle(kafka.sync()), {
-      refusal: "none",
-      pending: false,
-      assignment: assigned,
-    });
+    const synced = await managers.clock.settle(kafka.sync());
+    assertEquals(synced, { refusal: "none", pending: false, assignment: assigned });
     assertEquals(await managers.ask(listGroupsMethod, { consistency }), listed);
     const { group } = await managers.ask(describeGroupMethod, { group: "empty" });
     assertEquals(group.generation, generation);
@@ -151,22 +148,19 @@ Deno.test("a home expels who is silent, but nobody while the managers are away",
 });
 
 Deno.test("a home divides what partitions there are, as the newest metadata say", () => {
-  const machine = new GroupMachine();
-  let index = 0;
-  const apply = (command: Parameters<typeof encodeHomeCommand>[0], term = 1) =>
-    machine.apply(encodeHomeCommand(command, term), { index: ++index, term: 1, timeMs: index });
-  const change = <Fields, Answer>(
-    command: Parameters<typeof encodeCommand<Fields>>[0] & {
-      answer: Parameters<typeof decodeAnswer<Answer>>[0]["answer"];
-    },
-    fields: Fields,
-  ) => decodeAnswer(command, apply({ kind: "members", command: encodeCommand(command, fields) }));
+  const home = new HomeLog();
+  const { machine } = home;
+  const change = <Fields, Answer>(command: GroupCommand<Fields, Answer>, fields: Fields) =>
+    decodeAnswer(command, home.apply({ kind: "members", command: encodeCommand(command, fields) }));
   const learn = (version: number, ...partitions: string[]) =>
-    apply({ kind: "topics", version, topics: [{ name: "t", partitions }] });
+    home.apply({ kind: "topics", version, topics: [{ name: "t", partitions }] });
   learn(5, "p/1/0", "p/1/1");
   learn(4, "p/1/0");
   const member = joining("a");
-  assertEquals(apply({ kind: "members", command: encodeCommand(joinGroup, member) }, 9), false);
+  assertEquals(
+    home.apply({ kind: "members", command: encodeCommand(joinGroup, member) }, 9),
+    false,
+  );
   const { generation } = change(joinGroup, member);
   const { members } = machine;
   const owned = () => members.groups.get("g")!.partitions.map(({ groupId }) => groupId);
@@ -182,7 +176,7 @@ Deno.test("a home divides what partitions there are, as the newest metadata say"
   copy.restore(machine.snapshot());
   assertEquals(copy.snapshot(), machine.snapshot());
   assertEquals(copy.checksum(), machine.checksum());
-  apply({ kind: "leap", epoch: 2 });
+  home.apply({ kind: "leap", epoch: 2 });
   const left = change(leaveGroup, member);
   assert(left.generation > generation + 100_000, "an older copy may not know the last ones");
   assert(!members.isOwner("p/1/0", claim), "it is nobody's");

@@ -4,55 +4,34 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
-import { systemClock } from "../../../lib/base/system_clock.ts";
-import { GroupMachine } from "../../../lib/queue/groups/machine.ts";
-import { type KeptPositions, PositionKeeper } from "../../../lib/queue/groups/position_keeper.ts";
+import { PositionKeeper } from "../../../lib/queue/groups/position_keeper.ts";
 import { encodeCommand, type PositionCommand } from "../../../lib/queue/partition/commands.ts";
 import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import type { Place } from "../../../lib/queue/protocol/homes.ts";
 import { Applier, batchOf, keeping, randomPosition } from "../partition/support.ts";
 import { rejectsWith } from "../../refusals.ts";
+import { HomeLog } from "./home_log.ts";
 
-const place = (partition: number): Place => ({
-  topic: "t",
-  partition,
-  groupId: `p/1/${partition}`,
-});
+function place(partition: number): Place {
+  return { topic: "t", partition, groupId: `p/1/${partition}` };
+}
 
-/** A home whose log one leader after the other writes, and partitions that it takes over from. */
-class Home {
-  readonly machine = new GroupMachine();
+/** A home, and partitions that it takes over from. */
+class Home extends HomeLog {
   readonly partitions = [0, 1].map(() => new Applier(new PartitionMachine()));
-  index = 0;
-  term = 1;
-  /** Entries that are still accepted. */
-  room = Infinity;
   asked = 0;
   keeper = this.elect();
 
   elect(): PositionKeeper {
-    const term = ++this.term;
-    return this.keeper = new PositionKeeper({
-      clock: systemClock,
-      machine: this.machine,
-      term,
-      propose: (command) => {
-        if (this.room-- <= 0) {
-          return Promise.reject(new TrilogError("outcome_unknown", "Cannot tell: test"));
-        }
-        const context = { index: ++this.index, term: this.term, timeMs: 0 };
-        return Promise.resolve({ answer: this.machine.apply(command, context) });
-      },
-      kept: ({ partition }) => {
-        this.asked += 1;
-        const kept = this.partitions[partition].machine.positionsLeft;
-        const lists: KeptPositions = {
-          groups: kept?.groups.store() ?? [],
-          consumers: kept?.consumers.store() ?? [],
-        };
-        return Promise.resolve(lists);
-      },
-    });
+    const kept = ({ partition }: Place) => {
+      this.asked += 1;
+      const { groups, consumers } = this.partitions[partition].machine.positionsLeft ?? {};
+      return Promise.resolve({
+        groups: groups?.store() ?? [],
+        consumers: consumers?.store() ?? [],
+      });
+    };
+    return this.keeper = new PositionKeeper({ ...this.nextLeadership(), kept });
   }
 
   change(partition: number, command: PositionCommand): Promise<Packable> {

@@ -14,12 +14,18 @@ import {
 } from "../../../lib/queue/metadata/group_removal.ts";
 import { joinGroup, leaveGroup, reserveGeneration } from "../../../lib/queue/metadata/groups.ts";
 import { clusterOf, joining, joinRequest } from "../metadata/fixture.ts";
+import { KafkaMembers } from "../manager/kafka_group_fixture.ts";
 import { Managers } from "../manager/manager_fixture.ts";
 import { throwsWith } from "../../refusals.ts";
 
 const minute = 60_000;
 
 const member = joining("a");
+
+/** Managers with a topic `t`, which keep groups without members for so long. */
+async function retaining(retentionMs: number): Promise<Managers> {
+  return (await KafkaMembers.start(new Managers(undefined, undefined, retentionMs))).managers;
+}
 
 Deno.test("a group with members cannot be deleted, one without is gone at once", () => {
   const cluster = clusterOf(3, 1).withTopic("t");
@@ -79,12 +85,8 @@ Deno.test("a group stored before groups had a birth keeps its offsets", () => {
 
 Deno.test("a leading manager whose clock is years ahead deletes no groups, nor does the next one", async () => {
   const dayMs = 24 * 60 * minute;
-  using managers = new Managers(undefined, undefined, 7 * dayMs);
-  managers.level = 1;
+  using managers = await retaining(7 * dayMs);
   const { clock } = managers;
-  await managers.pass(1_000);
-  await managers.register("b1", "b2", "b3");
-  await managers.createTopic("t");
   await managers.ask(reserveGenerationMethod, { requestId: "r", group: "g", topic: "t" });
   const groups = async () =>
     (await managers.ask(listGroupsMethod, { consistency: "linearizable" })).groups.length;
@@ -101,11 +103,7 @@ Deno.test("a leading manager whose clock is years ahead deletes no groups, nor d
 });
 
 Deno.test("the leading manager deletes a group when its last member left long enough ago", async () => {
-  using managers = new Managers(undefined, undefined, minute);
-  managers.level = 1;
-  await managers.pass(1_000);
-  await managers.register("b1", "b2", "b3");
-  await managers.createTopic("t");
+  using managers = await retaining(minute);
   await managers.ask(joinGroupMethod, joinRequest("a"));
   await managers.ask(leaveGroupMethod, { group: "g", member: "a" });
   const left = { requestId: "r", group: "kept", topic: "t" };

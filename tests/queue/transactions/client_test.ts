@@ -25,7 +25,14 @@ async function inCluster(test: Test): Promise<void> {
   }
 }
 
-/** All messages of `out`. */
+/** All messages of `out`, once there are at least `count`. */
+function seen(client: Client, count: number): Promise<string[]> {
+  return eventually(`${count} messages are seen`, async () => {
+    const found = await written(client);
+    return found.length >= count ? found : null;
+  });
+}
+
 async function written(client: Client): Promise<string[]> {
   const found: string[] = [];
   for (const partition of [0, 1]) {
@@ -54,11 +61,7 @@ Deno.test("a transaction is seen whole, or not at all", async () => {
     };
     await assertRejects(() => both("b", fail), Error, "the program fails");
     await Promise.all([both("c"), both("d")]);
-    const seen = async () => {
-      const found = await written(client);
-      return found.length === 6 ? found : null;
-    };
-    assertEquals(await eventually("all are seen", seen), ["a0", "a1", "c0", "c1", "d0", "d1"]);
+    assertEquals(await seen(client, 6), ["a0", "a1", "c0", "c1", "d0", "d1"]);
   });
 });
 
@@ -90,11 +93,7 @@ Deno.test("what a consumer hands out is done with the transaction that is made o
       await consumer.stop();
     }
     const wanted = Array.from({ length: 20 }, (_, at) => `${at}`).sort();
-    const seen = async () => {
-      const found = await written(client);
-      return found.length >= wanted.length ? found : null;
-    };
-    assertEquals(await eventually("all are seen", seen), wanted);
+    assertEquals(await seen(client, wanted.length), wanted);
     await producer.stop();
   });
 });
@@ -110,7 +109,6 @@ Deno.test("another program under the same id ends what the first one has open", 
       second.close();
     }, { id });
     await rejectsWith("producer_fenced", () => first);
-    const seen = async () => (await written(client)).length > 0 ? await written(client) : null;
-    assertEquals(await eventually("the new one is seen", seen), ["new"]);
+    assertEquals(await seen(client, 1), ["new"]);
   });
 });

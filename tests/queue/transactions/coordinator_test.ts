@@ -3,12 +3,11 @@
  * offsets. Each crash window that DESIGN.md lists for this side has a test.
  */
 
-import { assertEquals, assertRejects } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { GroupMachine } from "../../../lib/queue/groups/machine.ts";
-import { encodeCommand } from "../../../lib/queue/groups/commands.ts";
 import { TransactionKeeper } from "../../../lib/queue/groups/transaction_keeper.ts";
 import { LAST_EPOCH } from "../../../lib/queue/groups/transactions.ts";
 import {
@@ -18,7 +17,9 @@ import {
   type Place,
   type ProducerIdentity,
 } from "../../../lib/queue/protocol/mod.ts";
+import { rejectsWith } from "../../refusals.ts";
 import { VirtualClock } from "../../virtual_time.ts";
+import { HomeLog } from "../consumer_groups/home_log.ts";
 
 const part = (partition: number): Place => ({ topic: "t", partition, groupId: `p/1/${partition}` });
 const homePlace = (home: number): Place => {
@@ -49,52 +50,29 @@ class World {
     return (this.told.get(part(partition).groupId) ?? []).map(({ commit }) => commit);
   }
 
-  /** Lets time go by. */
-  async wait(ms: number): Promise<void> {
-    await this.clock.settle(new Promise<void>((resolve) => this.clock.after(ms, resolve)));
-  }
-
   async refuses(code: ErrorCode, act: Promise<unknown>): Promise<void> {
-    assertEquals((await assertRejects(() => this.clock.settle(act), TrilogError)).code, code);
-  }
-
-  stop(): void {
-    for (const { keeper } of this.homes) keeper.stop();
+    await rejectsWith(code, () => this.clock.settle(act));
   }
 }
 
-class Home {
-  machine = new GroupMachine();
-  readonly random: Prng;
-  private index = 0;
-  term = 0;
+class Home extends HomeLog {
+  readonly random = new Prng(this.number);
   keeper: TransactionKeeper;
-  /** Answers of the next entries that get lost. */
-  lost = 0;
 
-  constructor(private readonly world: World, readonly number: number) {
-    this.random = new Prng(number);
+  constructor(private readonly world: World, number: number) {
+    super(world.clock, number);
     this.keeper = this.elect();
   }
 
   /** The next leader takes over; the last one's process is dead. */
   elect(): TransactionKeeper {
     this.keeper?.stop();
-    const term = ++this.term;
-    const { clock } = this.world;
     return this.keeper = new TransactionKeeper({
-      clock,
+      ...this.nextLeadership(),
       random: this.random,
-      machine: this.machine,
-      home: this.number,
-      term,
-      isOver: () => this.term !== term,
-      stampMs: () => clock.wallMs(),
-      propose: (command) => this.propose(command),
-      know: ({ topic, partition, groupId }) => {
-        const kept = { part: 0, isLast: true, groups: [], consumers: [] };
-        const command = { kind: "adopt", topic, partition, groupId, ...kept } as const;
-        return this.propose(encodeCommand(command, this.term)).then(() => {});
+      know: (place) => {
+        this.apply({ kind: "adopt", ...place, part: 0, isLast: true, groups: [], consumers: [] });
+        return Promise.resolve();
       },
       close: (place, ended) => this.world.close(place, ended),
       outcomeOf: async (producer) => {
@@ -108,20 +86,30 @@ class Home {
     });
   }
 
-  async propose(command: Uint8Array): Promise<{ answer: Packable }> {
-    await Promise.resolve();
-    const timeMs = this.world.clock.wallMs();
-    const context = { index: ++this.index, term: this.term, timeMs };
-    const answer = this.machine.apply(command, context);
-    if (this.lost-- > 0) throw new TrilogError("outcome_unknown", "Cannot tell: test");
-    this.lost = 0;
-    return { answer };
-  }
-
   /** Begins to write under the id `a`. */
   begin(former: ProducerIdentity | null = null): Promise<ProducerIdentity> {
     const request = { id: "a", user: "", timeoutMs: 5_000, former };
     return this.world.clock.settle(this.keeper.begin(request));
+  }
+
+  /** The same, with a transaction in which these take part. */
+  async open(...places: Place[]): Promise<ProducerIdentity> {
+    const producer = await this.begin();
+    await this.join(producer, ...places);
+    return producer;
+  }
+
+  /** Holds an offset of the group `g` in the first partition. */
+  hold(producer: ProducerIdentity, generation: number, offset: number): Promise<Packable[]> {
+    const kept = { born: 1, generation, member: "m", offset, metadata: null, leaderEpoch: null };
+    return this.keeper.hold({ group: "g", ...producer, offsets: [{ place: part(0), ...kept }] });
+  }
+
+  /** That group's offset, and whether another one is held. */
+  get position(): [number | null | undefined, boolean] {
+    const { positions, heldOffsets } = this.machine;
+    const { groupId } = part(0);
+    return [positions.get(groupId)?.groups.committed("g", 1), heldOffsets.has(groupId, "g")];
   }
 
   join(producer: ProducerIdentity, ...places: Place[]): Promise<void> {
@@ -148,7 +136,7 @@ async function inWorld(run: (world: World, home: Home) => Promise<void>): Promis
       assertEquals(copy.checksum(), machine.checksum());
     }
   } finally {
-    world.stop();
+    for (const { keeper } of world.homes) keeper.stop();
   }
 }
 
@@ -163,7 +151,7 @@ Deno.test("those who take part in a transaction are told how it ended, then the 
       assertEquals(await home.end(producer, commit), producer, "a repeat gets the same answer");
       await world.refuses("no_transaction", home.end(producer, !commit));
     }
-    await world.wait(2_500);
+    await world.clock.run(2_500);
     assertEquals([world.outcomes(0), world.outcomes(1)], [[true, false], [true, false]]);
     assertEquals(home.state, "idle");
   });
@@ -171,8 +159,7 @@ Deno.test("those who take part in a transaction are told how it ended, then the 
 
 Deno.test("an id has one owner, whose epoch rises", async () => {
   await inWorld(async (world, home) => {
-    const first = await home.begin();
-    await home.join(first, part(0));
+    const first = await home.open(part(0));
     const second = await home.begin();
     assertEquals(world.outcomes(0), [false], "what the first one had open is aborted");
     await world.refuses("producer_fenced", home.join(first, part(0)));
@@ -196,8 +183,7 @@ Deno.test("an id has one owner, whose epoch rises", async () => {
 
 Deno.test("with another epoch each time, what comes late of a transaction is void", async () => {
   await inWorld(async (world, home) => {
-    const first = await home.begin();
-    await home.join(first, part(0));
+    const first = await home.open(part(0));
     const second = await home.end(first, true, true);
     assertEquals(await home.end(first, true, true), second, "a repeat gets the same answer");
     await world.refuses("producer_fenced", home.join(first, part(0)));
@@ -211,13 +197,12 @@ Deno.test("with another epoch each time, what comes late of a transaction is voi
 
 Deno.test("crash window: the client dies, and its transaction is aborted in time", async () => {
   await inWorld(async (world, home) => {
-    const producer = await home.begin();
-    await home.join(producer, part(0));
-    await world.wait(4_000);
+    const producer = await home.open(part(0));
+    await world.clock.run(4_000);
     home.elect();
-    await world.wait(4_000);
+    await world.clock.run(4_000);
     assertEquals(home.state, "open", "a new coordinator counts the time anew");
-    await world.wait(4_000);
+    await world.clock.run(4_000);
     assertEquals([home.state, world.outcomes(0)], ["idle", [false]]);
     await world.refuses("producer_fenced", home.end(producer, true));
     await home.join(await home.begin(producer), part(0));
@@ -226,26 +211,24 @@ Deno.test("crash window: the client dies, and its transaction is aborted in time
 
 Deno.test("crash window: the coordinator dies before a transaction has ended", async () => {
   await inWorld(async (world, home) => {
-    const producer = await home.begin();
-    await home.join(producer, part(0));
+    const producer = await home.open(part(0));
     home.elect();
     await home.end(producer, true);
-    await world.wait(10);
+    await world.clock.run(10);
     assertEquals(world.outcomes(0), [true], "the client has repeated it");
   });
 });
 
 Deno.test("crash window: the coordinator dies after a transaction has ended", async () => {
   await inWorld(async (world, home) => {
-    const producer = await home.begin();
-    await home.join(producer, part(0), part(1));
+    const producer = await home.open(part(0), part(1));
     world.silent.add(part(1).groupId);
     await home.end(producer, true);
-    await world.wait(10);
+    await world.clock.run(10);
     assertEquals([world.outcomes(0), world.outcomes(1)], [[true], []]);
     world.silent.clear();
     home.elect();
-    await world.wait(10);
+    await world.clock.run(10);
     assertEquals([world.outcomes(0), world.outcomes(1)], [[true, true], [true]]);
     assertEquals(new Set(world.told.get(part(0).groupId)).size, 1, "the same decision twice");
   });
@@ -253,19 +236,17 @@ Deno.test("crash window: the coordinator dies after a transaction has ended", as
 
 Deno.test("crash window: the answer to the entry that ends a transaction is lost", async () => {
   await inWorld(async (world, home) => {
-    const producer = await home.begin();
-    await home.join(producer, part(0));
+    const producer = await home.open(part(0));
     home.lost = 1;
     await world.refuses("outcome_unknown", home.end(producer, true));
-    await world.wait(1_500);
+    await world.clock.run(1_500);
     assertEquals(world.outcomes(0), [true]);
   });
 });
 
 Deno.test("crash window: a partition has no leader when a transaction ends", async () => {
   await inWorld(async (world, home) => {
-    const producer = await home.begin();
-    await home.join(producer, part(0), part(1));
+    const producer = await home.open(part(0), part(1));
     world.silent.add(part(0).groupId);
     await home.end(producer, true);
     await world.refuses("unavailable", home.join(producer, part(1)));
@@ -282,9 +263,8 @@ Deno.test("crash window: a partition has no leader when a transaction ends", asy
 
 Deno.test("a home that was recovered with loss gives its ids new producers", async () => {
   await inWorld(async (world, home) => {
-    const producer = await home.begin();
-    await home.join(producer, part(0));
-    await home.propose(encodeCommand({ kind: "leap", epoch: 2 }, home.term));
+    const producer = await home.open(part(0));
+    home.apply({ kind: "leap", epoch: 2 });
     await world.refuses("producer_fenced", home.join(producer, part(0)));
     const next = await home.begin();
     assertEquals(next.producerId === producer.producerId, false);
@@ -295,8 +275,7 @@ Deno.test("a home that was recovered with loss gives its ids new producers", asy
 
 Deno.test("a deleted topic counts as closed", async () => {
   await inWorld(async (world, home) => {
-    const producer = await home.begin();
-    await home.join(producer, part(0));
+    const producer = await home.open(part(0));
     world.deleted.add(part(0).groupId);
     await home.end(producer, true);
     await home.join(producer, part(1));
@@ -306,76 +285,65 @@ Deno.test("a deleted topic counts as closed", async () => {
 Deno.test("offsets of a transaction count when it is committed, whoever has the group then", async () => {
   await inWorld(async (world, home) => {
     const [, ofGroup] = world.homes;
-    const hold = (producer: ProducerIdentity, generation: number, offset: number) => {
-      const kept = { born: 1, generation, member: "m", offset, metadata: null, leaderEpoch: null };
-      const offsets = [{ place: part(0), ...kept }];
-      return world.clock.settle(ofGroup.keeper.hold({ group: "g", ...producer, offsets }));
-    };
-    const offset = () => ofGroup.machine.positions.get(part(0).groupId)?.groups.committed("g", 1);
-    const isHeld = () => ofGroup.machine.heldOffsets.has(part(0).groupId, "g");
+    const hold = (...args: Parameters<Home["hold"]>) => world.clock.settle(ofGroup.hold(...args));
     const producer = await home.begin();
     await world.refuses("no_transaction", hold(producer, 2, 5));
     for (const [commit, wanted] of [[false, null], [true, 7]] as const) {
       await home.join(producer, homePlace(1));
       assertEquals(await hold(producer, 2, 7), [null]);
-      assertEquals([offset(), isHeld()], [null, true]);
+      assertEquals(ofGroup.position, [null, true]);
       await world.clock.settle(ofGroup.keeper.close(world.told.get("g/1") ?? []));
-      assertEquals(isHeld(), true, "what was told before is told again");
+      assertEquals(ofGroup.position[1], true, "what was told before is told again");
       const [refusal] = await hold(producer, 1, 9);
       assertEquals((refusal as string[])[0], "fenced", "an earlier member is refused");
       ofGroup.elect();
       await home.end(producer, commit);
-      await world.wait(10);
-      assertEquals([offset(), isHeld()], [wanted, false]);
+      await world.clock.run(10);
+      assertEquals(ofGroup.position, [wanted, false]);
       await world.refuses("no_transaction", hold(producer, 2, 8));
     }
   });
 });
 
 /** Has the second home hold offset 7 of a group, and never hear of the commit. */
-async function withLostEnd(world: World) {
+async function loseEnd(world: World): Promise<ProducerIdentity> {
   const [home, ofGroup] = world.homes;
-  const producer = await home.begin();
-  const hold = (offset: number) => {
-    const kept = { born: 1, generation: 1, member: "m", offset, metadata: null, leaderEpoch: null };
-    return ofGroup.keeper.hold({ group: "g", ...producer, offsets: [{ place: part(0), ...kept }] });
-  };
-  await home.join(producer, homePlace(1));
-  await world.clock.settle(hold(7));
+  const producer = await home.open(homePlace(1));
+  await world.clock.settle(ofGroup.hold(producer, 1, 7));
   world.deleted.add(homePlace(1).groupId);
   await home.end(producer, true);
-  await world.wait(2_500);
+  await world.clock.run(2_500);
   world.deleted.clear();
-  const { positions, heldOffsets } = ofGroup.machine;
-  const { groupId } = part(0);
-  const state =
-    () => [positions.get(groupId)?.groups.committed("g", 1), heldOffsets.has(groupId, "g")];
-  return { producer, hold, state };
+  return producer;
 }
 
 Deno.test("offsets whose end a recovery has taken count as the coordinator says, or not at all", async () => {
   for (const isForgotten of [false, true]) {
     await inWorld(async (world, home) => {
-      const { state } = await withLostEnd(world);
+      await loseEnd(world);
       if (isForgotten) home.machine = new GroupMachine();
       home.elect();
-      await world.wait(14 * 60_000);
-      assertEquals(state(), [null, true]);
-      await world.wait(4 * 60_000);
-      assertEquals(state(), [isForgotten ? null : 7, false]);
+      await world.clock.run(14 * 60_000);
+      assertEquals(world.homes[1].position, [null, true]);
+      await world.clock.run(4 * 60_000);
+      assertEquals(world.homes[1].position, [isForgotten ? null : 7, false]);
     });
   }
 });
 
 Deno.test("an answer about old offsets does not end those of the next transaction", async () => {
   await inWorld(async (world, home) => {
-    const { producer, hold, state } = await withLostEnd(world);
+    const producer = await loseEnd(world);
     world.meanwhile = async () => {
       await home.keeper.join("a", producer, [homePlace(1)]);
-      await hold(9);
+      await world.homes[1].hold(producer, 1, 9);
     };
-    await world.wait(18 * 60_000);
-    assertEquals(state(), [null, false], "the next one was aborted for its silence");
+    await world.clock.run(18 * 60_000);
+    assertEquals(
+      world.homes[1].position,
+      [null, false],
+      "the next one was aborted for its silence",
+    );
   });
 });
 

@@ -13,6 +13,8 @@ import { orCode } from "../../refusals.ts";
 import { Applier, batchOf } from "../partition/support.ts";
 
 const P = 2 ** 51;
+/** The first batch of its transaction. */
+const FIRST = { producerId: P, producerEpoch: 0, baseSequence: 0, isTransactional: true };
 
 /** A partition with transactions, and each batch by the offset that it took. */
 class Ledger {
@@ -32,12 +34,7 @@ class Ledger {
   write(producerId: number, producerEpoch = 0, count = 1): number | string {
     const name = `${producerId}/${producerEpoch}`;
     const baseSequence = this.sequences.get(name) ?? 0;
-    const batch = batchOf(count, {
-      producerId,
-      producerEpoch,
-      baseSequence,
-      isTransactional: true,
-    });
+    const batch = batchOf(count, { ...FIRST, producerId, producerEpoch, baseSequence });
     const answer = orCode(() => produceAnswer.decode(this.applier.data(batch)).baseOffset);
     if (typeof answer === "number") this.sequences.set(name, baseSequence + count);
     return answer;
@@ -55,9 +52,7 @@ class Ledger {
   }
 
   isAborted(producerId: number, baseOffset: number): boolean {
-    const header = readBatchHeader(
-      batchOf(1, { producerId, producerEpoch: 0, baseSequence: 0, isTransactional: true }),
-    );
+    const header = readBatchHeader(batchOf(1, { ...FIRST, producerId }));
     return this.machine.transactions.isAborted({ ...header, baseOffset });
   }
 }
@@ -108,11 +103,10 @@ Deno.test("a producer with an open transaction is never forgotten", () => {
   const ledger = new Ledger();
   const { applier } = ledger;
   applier.timeMs = 1_000;
-  const options = { producerId: P, producerEpoch: 0, baseSequence: 0, isTransactional: true };
-  applier.data(batchOf(1, options));
+  applier.data(batchOf(1, FIRST));
   applier.timeMs += 2 * limits.producerMemoryMs;
   applier.data(batchOf(1, { producerId: 7, producerEpoch: 0, baseSequence: 0 }));
-  const repeat = produceAnswer.decode(applier.data(batchOf(1, options)));
+  const repeat = produceAnswer.decode(applier.data(batchOf(1, FIRST)));
   assertEquals([repeat.duplicate, repeat.baseOffset], [true, 0]);
   ledger.close(P, true);
   applier.data(batchOf(1, { producerId: 7, producerEpoch: 0, baseSequence: 1 }));
@@ -123,15 +117,15 @@ Deno.test("a producer that only aborts needs one range, and none when its messag
   const ledger = new Ledger();
   const { machine, applier } = ledger;
   const size = () => pack((unpack(machine.snapshot()) as Packable[])[8]).length;
-  for (let round = 0; round < 3; round += 1) {
-    ledger.write(P);
-    ledger.close(P, false);
-  }
+  const abort = (times: number) => {
+    for (let round = 0; round < times; round += 1) {
+      ledger.write(P);
+      ledger.close(P, false);
+    }
+  };
+  abort(3);
   const before = size();
-  for (let round = 0; round < 100; round += 1) {
-    ledger.write(P);
-    ledger.close(P, false);
-  }
+  abort(100);
   assert(size() < before + 10, `${size()} bytes after ${before}`);
   assertEquals([0, 50, 102].map((offset) => ledger.isAborted(P, offset)), [true, true, true]);
   applier.command({ kind: "delete_before", offset: machine.endOffset });
@@ -159,9 +153,8 @@ Deno.test("a log that goes on after a loss keeps open transactions until they ar
 
 Deno.test("before the second level transactions are refused as the first releases refuse them", () => {
   const applier = new Applier(new PartitionMachine());
-  const options = { producerId: P, producerEpoch: 0, baseSequence: 0, isTransactional: true };
   const before = applier.machine.snapshot();
-  assertEquals(applier.data(batchOf(1, options)), [
+  assertEquals(applier.data(batchOf(1, FIRST)), [
     1,
     "invalid_batch",
     "Cannot read record batch: attributes 0x10 are not supported",
@@ -212,11 +205,7 @@ Deno.test("whatever happens, each message is committed, aborted or open as its t
       assertEquals(ledger.machine.stableOffset, firstOpen ?? ledger.machine.endOffset);
     }
     for (const { offset, producer, state } of batches) {
-      assertEquals(
-        ledger.isAborted(producer, offset),
-        state === "abort",
-        `seed ${seed}: ${offset}`,
-      );
+      assertEquals(ledger.isAborted(producer, offset), state === "abort", `${seed}: ${offset}`);
     }
   }
 });

@@ -1,17 +1,13 @@
 import { assertEquals } from "@std/assert";
 import { workFamilies } from "../../../lib/queue/groups/work_metrics.ts";
-import { WorkWorld } from "./work_world.ts";
+import { ask, resultOf, TAKE, WorkWorld } from "./work_world.ts";
 
 Deno.test("metrics show a work group's jobs by state", async () => {
   const world = new WorkWorld();
   world.produce(0, null, { "trilog-not-before": "60000" });
   for (let at = 0; at < 3; at += 1) world.produce(0);
-  const taken = world.leader.work(world.request("a", { turn: 1, room: 2, maxWaitMs: 100 }), "host");
-  await world.run(1_000);
-  const [job] = (await taken).jobs;
-  const done = { ...job, outcome: "done", pauseMs: null } as const;
-  void world.leader.work(world.request("a", { results: [done] }), "host");
-  await world.run(100);
+  const [job] = await ask(world, "a", { ...TAKE, room: 2 });
+  await ask(world, "a", { results: [resultOf(job, "done")] });
   const families = workFamilies([{ group: world.machine.group("g")!, workers: 1, stampMs: 1_100 }]);
   const values = families.flatMap(({ name, samples }) =>
     samples.map(({ labels, value }) => [name, ...labels.slice(2), value].join(" "))

@@ -5,22 +5,12 @@ import {
   decodeChanges,
   encodeChanges,
 } from "../../../lib/queue/groups/changes.ts";
-import { type JobState, WorkTable } from "../../../lib/queue/groups/work_table.ts";
+import { type Jobs, WorkTable } from "../../../lib/queue/groups/work_table.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 
-const change = (
-  kind: ChangeKind,
-  from: number,
-  to: number,
-  more: Partial<Change> = {},
-): Change => ({
-  kind,
-  from,
-  to,
-  delivery: 0,
-  untilMs: 0,
-  ...more,
-});
+function change(kind: ChangeKind, from: number, to: number, more: Partial<Change> = {}): Change {
+  return { kind, from, to, delivery: 0, untilMs: 0, ...more };
+}
 
 Deno.test("a job that fails is tried again, and what its former worker says later is void", () => {
   const table = WorkTable.beginAt(10);
@@ -46,13 +36,9 @@ Deno.test("a job that fails is tried again, and what its former worker says late
   assertEquals([table.first, table.next, table.count("finished"), table.lost], [20, 20, 2, 8]);
 });
 
-/** The rules of a single job, written down for one offset at a time. */
-interface Job {
-  state: JobState;
-  tries: number;
-  mark: number;
-}
+type Job = Omit<Jobs, "from" | "to">;
 
+/** The rules of a single job, written down for one offset at a time. */
 function changed(
   job: Job,
   { kind, delivery, untilMs }: Change,
@@ -86,7 +72,7 @@ Deno.test("a table that goes on from a backup hands out again what was out", () 
   table.apply(change("finish", 11, 12), { index: 8, timeMs: 2 });
   table.apply(change("reject", 12, 13, { delivery: 7 }), { index: 9, timeMs: 3 });
   table.apply(change("retry", 13, 14, { delivery: 7, untilMs: 50 }), { index: 10, timeMs: 4 });
-  const copy = WorkTable.of({ topic: "t", partition: 0, ...table.save() });
+  const copy = WorkTable.of(table.save());
   assertEquals([...copy.list()], [
     { from: 10, to: 11, state: "waiting", tries: 0, mark: 0 },
     { from: 11, to: 12, state: "finished", tries: 0, mark: 0 },
@@ -101,24 +87,15 @@ Deno.test("a table that goes on from a backup hands out again what was out", () 
 
 Deno.test("whatever happens to jobs, the table is what each of them by itself would be", () => {
   const random = new Prng(3);
-  const kinds: ChangeKind[] = [
-    "take",
-    "take",
-    "finish",
-    "lose",
-    "retry",
-    "release",
-    "reject",
-    "defer",
-    "revive",
-  ];
+  const ofDelivery: ChangeKind[] = ["retry", "release", "reject"];
+  const kinds: ChangeKind[] = ["take", "take", "finish", "lose", ...ofDelivery, "defer", "revive"];
   for (let run = 0; run < 20; run += 1) {
     let table = WorkTable.beginAt(0);
     const jobs: Job[] = [];
     for (let index = 1; index < 300; index += 1) {
       const kind = kinds[random.below(kinds.length)];
       const from = Math.min(jobs.length, Math.max(0, jobs.length - random.below(30)));
-      const delivery = ["retry", "release", "reject"].includes(kind) ? jobs[from]?.mark ?? 0 : 0;
+      const delivery = ofDelivery.includes(kind) ? jobs[from]?.mark ?? 0 : 0;
       const untilMs = ["retry", "release", "defer"].includes(kind) ? random.below(3) * 10 : 0;
       const made = { kind, from, to: from + 1 + random.below(6), delivery, untilMs };
       assertEquals(decodeChanges(encodeChanges([made, made])), [made, made]);
@@ -132,17 +109,12 @@ Deno.test("whatever happens to jobs, the table is what each of them by itself wo
       const listed = [...table.list()].flatMap(({ from, to, ...job }) =>
         Array.from({ length: to - from }, () => job)
       );
-      assertEquals(
-        listed,
-        jobs.slice(table.first).map(({ state, tries, mark }) => ({ state, tries, mark })),
-      );
+      assertEquals(listed, jobs.slice(table.first));
+      const count = (state: string) => jobs.filter((job) => job.state === state).length;
       for (const state of ["waiting", "taken", "dead"] as const) {
-        assertEquals(table.count(state), jobs.filter((job) => job.state === state).length);
+        assertEquals(table.count(state), count(state));
       }
-      assertEquals(
-        table.count("finished") + table.lost,
-        jobs.filter(({ state }) => state === "finished").length,
-      );
+      assertEquals(table.count("finished") + table.lost, count("finished"));
       if (index % 50 === 0) {
         const stored = table.store();
         table = WorkTable.restore(stored);

@@ -3,17 +3,9 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { encodeChanges } from "../../../lib/queue/groups/changes.ts";
-import { encodeCommand, type HomeCommand } from "../../../lib/queue/groups/commands.ts";
 import { later } from "../../../lib/queue/groups/work_rules.ts";
 import { UNCHANGED_SETTINGS, type WantedSettings } from "../../../lib/queue/protocol/work.ts";
-import { ask, filled, resultOf, WorkWorld } from "./work_world.ts";
-
-const TAKE = { turn: 1, room: 1_000, maxWaitMs: 1_000 };
-
-function apply(world: WorkWorld, command: HomeCommand, term = world.term) {
-  const context = { index: world.index += 1, term: world.term, timeMs: 0 };
-  return world.machine.apply(encodeCommand(command, term), context);
-}
+import { ask, filled, resultOf, TAKE, WorkWorld } from "./work_world.ts";
 
 async function refusal(work: Promise<unknown>): Promise<string> {
   return (await assertRejects(() => work, TrilogError)).code;
@@ -43,7 +35,7 @@ Deno.test("a leader that is cut off renews no lease, and what it decided is void
   world.newLeader();
   const lapse = { kind: "retry", from: 0, to: 1, delivery: job.delivery, untilMs: 0 } as const;
   const lanes = [{ lane: job.lane, changes: encodeChanges([lapse]) }];
-  assertEquals(apply(world, { kind: "work", lanes }, world.term - 1), false);
+  assertEquals(world.apply({ kind: "work", lanes }, world.term - 1), false);
   assertEquals(world.table().count("taken"), 1);
 });
 
@@ -78,7 +70,7 @@ Deno.test("offsets that a recovery has left out are passed, and are no jobs", as
 Deno.test("a topic that is made again is begun anew; words about the old one are void", async () => {
   const world = filled(1);
   const [old] = await ask(world, "a", TAKE);
-  apply(world, { kind: "forget", groupIds: ["p/1/0"] });
+  world.apply({ kind: "forget", groupIds: ["p/1/0"] });
   await world.run(6_000);
   const [job] = await ask(world, "b", TAKE);
   await ask(world, "a", { results: [resultOf(old, "done")] });
@@ -152,7 +144,7 @@ Deno.test("the worker that came last has set the group; two that come together l
   const world = new WorkWorld();
   const call = (worker: string, turn: number, wanted: Partial<WantedSettings>) => {
     const settings = { ...UNCHANGED_SETTINGS, ...wanted };
-    return world.leader.work(world.request(worker, { turn, room: 1, settings }), "host");
+    return world.call(worker, { turn, room: 1, settings });
   };
   await world.settle(Promise.all([call("a", 1, { retries: 5, ordered: true }), call("b", 1, {})]));
   await world.settle(call("c", 1, { retries: 7 }));
@@ -166,10 +158,7 @@ Deno.test("a group is not deleted while a worker has jobs, or waits for some", a
   const world = filled(1);
   const [job] = await ask(world, "a", TAKE);
   assertEquals(await refusal(world.leader.delete("g")), "group_not_empty");
-  const waits = world.leader.work(
-    world.request("a", { ...TAKE, turn: 2, results: [resultOf(job, "done")] }),
-    "host",
-  );
+  const waits = world.call("a", { ...TAKE, turn: 2, results: [resultOf(job, "done")] });
   await world.run(100);
   assertEquals(await refusal(world.leader.delete("g")), "group_not_empty");
   await world.settle(waits);
@@ -193,7 +182,7 @@ Deno.test("a full table takes no new job and says why, until some are finished",
     "no new jobs: it keeps a million ranges",
   ]);
   const changes = encodeChanges([{ kind: "finish", from: 0, to: 9, delivery: 0, untilMs: 0 }]);
-  apply(world, { kind: "work", lanes: [{ lane, changes }] });
+  world.apply({ kind: "work", lanes: [{ lane, changes }] });
   assertEquals((await ask(world, "a", { ...TAKE, turn: 3 })).length, 1);
 });
 

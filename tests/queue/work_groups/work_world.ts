@@ -1,9 +1,11 @@
 /** A home of groups with one leader after the other, and a topic that it reads: on virtual time. */
 
 import { assert } from "@std/assert";
+import { utf8 } from "../../../lib/base/bytes.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { BatchRecord } from "../../../lib/queue/batch/batch_reader.ts";
+import { encodeCommand, type HomeCommand } from "../../../lib/queue/groups/commands.ts";
 import { Coordinator } from "../../../lib/queue/groups/coordinator.ts";
 import type { Part } from "../../../lib/queue/groups/lane_supply.ts";
 import { GroupMachine } from "../../../lib/queue/groups/machine.ts";
@@ -20,6 +22,8 @@ import { exactClock, SimClock } from "../../../lib/tools/sim/clock.ts";
 import { SimProcess } from "../../../lib/tools/sim/process.ts";
 import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
 
+/** A worker's first request, for all jobs that there are. */
+export const TAKE = { turn: 1, room: 1_000, maxWaitMs: 1_000 };
 /** The longest chain of awaits, with room to spare. */
 const MICROTASK_TURNS = 40;
 
@@ -74,6 +78,7 @@ export class WorkWorld {
         warn: { value: (text: string) => this.warnings.push(text) },
       }),
       machine,
+      home: 0,
       term,
       isOver,
       barrier: () =>
@@ -139,13 +144,12 @@ export class WorkWorld {
     key: string | null = null,
     headers: Record<string, string> = {},
   ): void {
-    const text = new TextEncoder();
     this.topic[partition].push({
       offset: this.topic[partition].length,
       timestampMs: 0,
-      key: key === null ? null : text.encode(key),
-      value: text.encode("job"),
-      headers: Object.entries(headers).map(([key, value]) => ({ key, value: text.encode(value) })),
+      key: key === null ? null : utf8(key),
+      value: utf8("job"),
+      headers: Object.entries(headers).map(([key, value]) => ({ key, value: utf8(value) })),
       compression: "none",
     });
   }
@@ -171,6 +175,17 @@ export class WorkWorld {
     };
   }
 
+  /** A worker's request to the present leader. */
+  call(worker: string, more: Partial<WorkRequest> = {}) {
+    return this.leader.work(this.request(worker, more), "host");
+  }
+
+  /** An entry that the test makes; `term`: that of the leader who has decided it. */
+  apply(command: HomeCommand, term = this.term) {
+    const context = { index: this.index += 1, term: this.term, timeMs: 0 };
+    return this.machine.apply(encodeCommand(command, term), context);
+  }
+
   /** The jobs of a group in the first partition. */
   table(group = "g"): WorkTable {
     return this.machine.group(group)!.lanes.get("p/1/0")!.table;
@@ -192,25 +207,18 @@ export class WorkWorld {
   }
 }
 
-export const resultOf = ({ lane, offset, delivery }: WorkJob, outcome: Outcome): WorkResult => ({
-  lane,
-  offset,
-  delivery,
-  outcome,
-  pauseMs: null,
-});
+export function resultOf({ lane, offset, delivery }: WorkJob, outcome: Outcome): WorkResult {
+  return { lane, offset, delivery, outcome, pauseMs: null };
+}
 
 /** Asks once, and runs until the answer is there. */
 export async function ask(world: WorkWorld, ...request: Parameters<WorkWorld["request"]>) {
-  return (await world.settle(world.leader.work(world.request(...request), "host"))).jobs;
+  return (await world.settle(world.call(...request))).jobs;
 }
 
 /** A world with so many jobs in its first partition. */
-export function filled(
-  jobs: number,
-  ...settings: ConstructorParameters<typeof WorkWorld>
-): WorkWorld {
-  const world = new WorkWorld(...settings);
+export function filled(jobs: number, settings: Partial<WorkSettings> = {}, partitions = 1) {
+  const world = new WorkWorld(settings, partitions);
   for (let at = 0; at < jobs; at += 1) world.produce(0);
   return world;
 }
