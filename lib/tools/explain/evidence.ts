@@ -24,7 +24,7 @@ export interface PartitionLag extends Omit<GroupLag, "trend"> {
   readonly partition: string;
 }
 
-/** See `queue/protocol/positions.ts`. */
+/** See `queue/protocol/epoch_offsets.ts`. */
 export interface MissingGroup {
   readonly kind: "beyond_end" | "losses";
   readonly group: string;
