@@ -41,7 +41,7 @@ export class GroupWatch {
    * Whether messages may still come to this member, which has none: its newest partitions are on
    * their way, or another member has some with messages left and was not heard since `sinceMs` on
    * this process's clock. It is to be asked again then. A member that lives is heard within a quarter
-   * of its session. Where the coordinator cannot tell, who was waited for is so still.
+   * of its session. Where the coordinator cannot tell, the last result stands.
    */
   async mayGetMore(own: string, sinceMs: number): Promise<boolean> {
     let mayCome: boolean;

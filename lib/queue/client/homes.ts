@@ -33,7 +33,7 @@ export function askHomeOf<Request extends PartitionRequest, Answer>(
 }
 
 /**
- * The answer of a home. Homes are made when one is first asked, on behalf of who consumes `topics`;
+ * The answer of a home. Homes are made when one is first asked, for a consumer of `topics`;
  * rejects with `unsupported_version` where the cluster cannot have any yet.
  */
 export async function askHome<Request extends PartitionRequest, Answer>(

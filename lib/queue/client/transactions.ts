@@ -86,7 +86,7 @@ interface Settings {
   readonly compression: Compression;
 }
 
-/** Who writes under one transactional id. */
+/** The producer of one transactional id. */
 class Writer {
   private producer: ProducerIdentity | null = null;
   private timeoutMs = 0;
@@ -131,7 +131,7 @@ class Writer {
       if (transaction !== null) transaction.isOver = true;
       if (outcome === "aborted" && transaction?.hasBegun) outcome = await this.decide(false);
       for (const partition of consumer?.handedOut().partitions ?? []) {
-        // Who gets the partition next asks what was committed.
+        // The partition's next owner reads the committed offset.
         if (outcome === "unknown") partition.end();
         else partition.handOutAgain();
       }

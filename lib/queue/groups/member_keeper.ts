@@ -1,7 +1,7 @@
 /**
  * The leader of a home, as the coordinator of the consumer groups that live there. It lives as long as
- * one leadership. What the managers had of these groups is taken over before the first answer, and what
- * the cluster has of topics is learnt from them.
+ * one leadership. It imports the managers' state of these groups before its first answer, and gets the
+ * metadata of topics from them.
  */
 
 import { Chores } from "../../base/chores.ts";
@@ -60,7 +60,7 @@ export class MemberKeeper {
   private readonly turns: (() => void)[] = [];
   /** Called when groups have changed. */
   private changed: (() => void)[] = [];
-  /** Topics that somebody waits for; null for a look at those that are known. */
+  /** Topics that a caller waits for; null refreshes the known ones. */
   private readonly lookups: Gatherer<readonly string[] | null, null>;
   private readonly topicsOf = new WeakMap<ConsumerGroup, readonly string[]>();
   private readonly groups: GroupCoordinator;

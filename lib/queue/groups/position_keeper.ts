@@ -1,6 +1,6 @@
 /**
- * The leader of a home, as the keeper of positions. What a partition has kept itself is taken over
- * before the first answer about it: until then a position is not known, which is not the same as none.
+ * The leader of a home, as the keeper of positions. It imports a partition's own positions
+ * before its first answer about it: until then a position is not known, which is not the same as none.
  */
 
 import { TrilogError } from "../../base/errors.ts";

@@ -67,7 +67,7 @@ export class HomePositions {
       const command = decodeCommand(bytes, Math.max(level, HOMES_SINCE));
       if (!isPositionCommand(command)) return null;
       const isOwner = "generation" in command && members.isOwner(groupId, command);
-      // Who has the partition has claimed it by that.
+      // The partition's owner claims it implicitly.
       if (isOwner && !("born" in command)) {
         partition.groups.claim({ ...command, born: members.bornOf(command.group) });
       }

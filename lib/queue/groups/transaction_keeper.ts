@@ -121,7 +121,7 @@ export class TransactionKeeper {
     return heldAnswer.decode(answer).map(refusalOf);
   }
 
-  /** What a coordinator says about transactions in which this home takes part. */
+  /** Applies the outcomes of transactions in which this home takes part. */
   async close(ended: readonly EndedTransaction[]): Promise<void> {
     await this.run({ kind: "close_transactions", ended });
   }

@@ -23,7 +23,7 @@ const stored = t.record({
   ...producer,
   /** What its owner was before: a repeat of the request that changed it is recognised by this. */
   former: t.nullable(identity),
-  /** Who used the id first; "" where that was no user. */
+  /** The first user of the id; "" for a caller without login. */
   user: t.label,
   timeoutMs: t.whole,
   state: t.word("idle", "open", "ended"),

@@ -44,7 +44,7 @@ function keyOf({ lane, offset }: Pick<Delivery, "lane" | "offset">): string {
 
 export class Workers {
   private readonly workers = new Map<string, Worker>();
-  /** Who has a job, by lane and offset. */
+  /** The holder of each job, by lane and offset. */
   private readonly owners = new Map<string, Worker>();
 
   of(group: string): Worker[] {

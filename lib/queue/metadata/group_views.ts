@@ -10,6 +10,7 @@ import type {
   KafkaGroupView,
   OwnedDescription,
 } from "../protocol/mod.ts";
+import { byPlace } from "../protocol/metadata.ts";
 import type { ConsumerGroup, GroupPartition, KafkaGroup } from "./group_records.ts";
 import { assignedPartitions, subscribedTopics } from "../protocol/kafka_assignment.ts";
 import type { GroupsView } from "./group_state.ts";
@@ -137,11 +138,6 @@ function placeOf(
 ): { readonly topic: string; readonly partition: number } | null {
   const placed = state.partitionOf(groupId);
   return placed === undefined ? null : { topic: placed.topic.name, partition: placed.partition };
-}
-
-function byPlace(left: OwnedDescription, right: OwnedDescription): number {
-  if (left.topic !== right.topic) return left.topic < right.topic ? -1 : 1;
-  return left.partition - right.partition;
 }
 
 /** Type of groups in which trilog's own clients consume: no Kafka client understands what they send. */

@@ -159,7 +159,7 @@ export const resetPlace = t.record({
   offset: t.nullable(t.whole),
 });
 
-/** A person's word about jobs that are dead. */
+/** Revives or drops a group's dead jobs. */
 export const deadJobsMethod = method(
   "groups.dead_jobs",
   {
