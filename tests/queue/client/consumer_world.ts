@@ -12,7 +12,6 @@ import {
   readBatchHeader,
 } from "../../../lib/queue/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
-import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { groupAnswer, type PartitionCommand } from "../../../lib/queue/partition/commands.ts";
 import { Consumer, type ConsumerAccess } from "../../../lib/queue/client/consumer.ts";
 import type { ConsumerOptions } from "../../../lib/queue/client/consumer_options.ts";
@@ -39,7 +38,8 @@ const GROUP = "g";
 
 /** A partition as its leader would serve it. */
 export class FakePartition {
-  readonly applier = new Applier(new PartitionMachine());
+  readonly applier = new Applier();
+  readonly machine = this.applier.machine;
   /** Groups' claims, in order: `member@generation`. */
   readonly claims: string[] = [];
   private batches: { readonly index: number; readonly bytes: Uint8Array }[] = [];
@@ -47,10 +47,6 @@ export class FakePartition {
 
   constructor(clock: Clock) {
     this.changes = new Changes(clock);
-  }
-
-  get machine(): PartitionMachine {
-    return this.applier.machine;
   }
 
   produce(...values: string[]): void {
@@ -399,6 +395,18 @@ export async function worldWith(partitions: number, seed = 1): Promise<World> {
 export async function worldWithMessages(partitions: number, count: number): Promise<World> {
   const world = await worldWith(partitions);
   produceToAll(world, partitions, 0, count);
+  return world;
+}
+
+/** A group at offset 5 of partition 0, where retention dropped up to offset 10. */
+export async function worldBehind(partitions: number): Promise<World> {
+  const world = await worldWith(partitions);
+  produceTo(world, 0, 0, 5);
+  const first = await world.started();
+  await world.settle(first.consumer.stop());
+  produceTo(world, 0, 5, 5);
+  produceTo(world, 0, 10, 5);
+  world.partition("t", 0).trim();
   return world;
 }
 

@@ -14,7 +14,7 @@ async function forgottenProducer(partition: FakePartition): Promise<Producer> {
   await partition.settle(producer.flush());
   partition.aheadMs += limits.producerMemoryMs + 60_000;
   await produceAll(partition, ["other"]);
-  assertEquals(partition.machine.describe().producers, 1);
+  assertEquals(partition.applier.machine.describe().producers, 1);
   return producer;
 }
 
@@ -24,7 +24,7 @@ Deno.test("a producer that was forgotten goes on under another identity, and no 
   const errors: (TrilogError | null)[] = [];
   for (const text of numbered(20)) {
     producer.enqueue("t", { value: utf8(text) }, (error) => errors.push(error));
-    await partition.settle(partition.wait(1));
+    await partition.clock.run(1);
   }
   await partition.settle(producer.stop());
   assertEquals(errors, Array(20).fill(null));
@@ -39,11 +39,11 @@ Deno.test("a producer goes on after a recovery that lost its last messages", asy
     await partition.settle(producer.flush());
   };
   await send("kept");
-  const survivor = partition.machine.snapshot();
+  const survivor = partition.applier.machine.snapshot();
   await send("lost");
-  partition.machine.restore(survivor);
+  partition.applier.machine.restore(survivor);
   await send("next");
-  assertEquals([errors, partition.machine.endOffset], [[null, null, null], 2]);
+  assertEquals([errors, partition.applier.machine.endOffset], [[null, null, null], 2]);
 });
 
 Deno.test("with requests and answers lost, a forgotten producer stores nothing twice", async () => {
@@ -55,7 +55,7 @@ Deno.test("with requests and answers lost, a forgotten producer stores nothing t
     const codes: (string | undefined)[] = [];
     for (const [at, text] of texts.entries()) {
       producer.enqueue("t", { value: utf8(text) }, (error) => codes[at] = error?.code);
-      await partition.settle(partition.wait(2));
+      await partition.clock.run(2);
     }
     await partition.settle(producer.stop());
     const stored = partition.log.slice(2);

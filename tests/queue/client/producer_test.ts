@@ -37,7 +37,7 @@ Deno.test("a second batch leaves at once if it is a quarter full", async () => {
     const { partition, producer } = await prepared({ batchBytes: 2_000, lingerMs: 1_000 });
     const value = utf8("x".repeat(100));
     for (let at = 0; at < messages; at += 1) producer.enqueue("t", { value }, () => {});
-    await partition.settle(partition.wait(0.5));
+    await partition.clock.run(0.5);
     const count = partition.inFlight;
     await partition.settle(producer.stop());
     return count;
@@ -66,18 +66,15 @@ Deno.test("a message without an acknowledgement fails when its time is over, wit
   assertEquals(results.map(({ error }) => error?.code), Array(3).fill("outcome_unknown"));
 });
 
-Deno.test("a message that certainly went nowhere fails as unavailable", async () => {
-  const partition = new FakePartition();
-  partition.refusal = new TrilogError("not_leader", "Cannot serve p/1/0: not its leader");
-  const results = await produceAll(partition, numbered(3), { deliveryMs: 5_000 });
-  assertEquals(results.map(({ error }) => error?.code), Array(3).fill("unavailable"));
-});
-
-Deno.test("a message whose sequence number is refused until its time is over fails as unavailable", async () => {
-  const partition = new FakePartition();
-  partition.refusal = new TrilogError("out_of_order_sequence", "Cannot append batch: 3 is not 0");
-  const [{ error }] = await produceAll(partition, ["a"], { deliveryMs: 100 });
-  assertEquals(error?.code, "unavailable");
+Deno.test("a message that is refused until its time is over, even for its sequence number, fails as unavailable", async () => {
+  for (
+    const [code, deliveryMs] of [["not_leader", 5_000], ["out_of_order_sequence", 100]] as const
+  ) {
+    const partition = new FakePartition();
+    partition.refusal = new TrilogError(code, "Cannot append batch: test");
+    const results = await produceAll(partition, numbered(3), { deliveryMs });
+    assertEquals(results.map(({ error }) => error?.code), Array(3).fill("unavailable"), code);
+  }
 });
 
 Deno.test("after a refusal the messages behind it go on under a new producer", async () => {
@@ -86,7 +83,7 @@ Deno.test("after a refusal the messages behind it go on under a new producer", a
   const note = (error: TrilogError | null) => codes.push(error?.code);
   partition.refusal = new TrilogError("invalid_batch", "Cannot append batch: broken");
   producer.enqueue("t", { value: utf8("refused") }, note);
-  await partition.settle(partition.wait(50));
+  await partition.clock.run(50);
   partition.refusal = null;
   producer.enqueue("t", { value: utf8("taken") }, note);
   await partition.settle(producer.stop());
@@ -149,7 +146,7 @@ Deno.test("flush waits for what was sent before it, however much others send mea
     if (!flushed && sent < 20_000) partition.clock.after(1, feed);
   };
   feed();
-  await partition.settle(partition.wait(50));
+  await partition.clock.run(50);
   const before = sent;
   const done = producer.flush().then(() => {
     flushed = true;
@@ -158,7 +155,7 @@ Deno.test("flush waits for what was sent before it, however much others send mea
   await partition.settle(done);
   assert(await done >= before, "all that was sent before is delivered");
   assert(sent < 20_000, "it resolved while others send");
-  await partition.settle(partition.wait(5));
+  await partition.clock.run(5);
   await partition.settle(producer.stop());
   assertEquals(delivered, sent);
 });
@@ -219,7 +216,7 @@ Deno.test("a batch that has no room for the next message leaves at once, whateve
     const value = new Uint8Array(600 * 1024).fill(97);
     producer.enqueue("t", { value }, () => times.push(partition.clock.monotonicMs()));
   }
-  await partition.settle(partition.wait(1_000));
+  await partition.clock.run(1_000);
   assertEquals(times.length, 3);
   await partition.settle(producer.stop());
 });
@@ -284,7 +281,7 @@ Deno.test("a callback that throws does not make a delivered message look like a 
   const second = producer.send("t", { value: "b" });
   await partition.settle(producer.stop());
   assertEquals(await second, { partition: 0, offset: 1 });
-  await partition.settle(partition.wait(1));
+  await partition.clock.run(1);
   assertEquals([partition.log, thrown], [["a", "b"], [own]]);
 });
 
@@ -338,7 +335,7 @@ Deno.test("a topic that is made again gets each message once, also where an answ
   partition.refusal = new TrilogError("invalid_batch", "Cannot append batch: broken");
   await partition.settle(assertRejects(() => producer.send("t", { value: "refused" })));
   partition.refusal = null;
-  await partition.settle(partition.wait(50));
+  await partition.clock.run(50);
   partition.replace();
   const { route, askLeader } = partition;
   let routes = 0;

@@ -6,13 +6,13 @@ import { textOf, utf8 } from "../../../lib/base/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { recordsOf, validateBatch } from "../../../lib/queue/batch/batch_reader.ts";
-import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
 import { produceAnswer } from "../../../lib/queue/partition/commands.ts";
 import type { PartitionAccess } from "../../../lib/queue/client/access.ts";
 import { Producer } from "../../../lib/queue/client/producer.ts";
 import type { ProducerOptions } from "../../../lib/queue/client/producer_options.ts";
 import type { ProduceAnswer, produceMethod, RequestOf } from "../../../lib/queue/protocol/mod.ts";
 import { VirtualClock } from "../../virtual_time.ts";
+import { Applier } from "../partition/support.ts";
 import { topicOf } from "./topic_metadata.ts";
 
 /** One partition behind a network that loses requests and answers, on virtual time. */
@@ -20,7 +20,7 @@ export class FakePartition implements PartitionAccess {
   readonly clock = new VirtualClock(10_000_000);
   readonly random = new Prng(5);
   readonly faults: Prng;
-  machine = new PartitionMachine();
+  applier = new Applier();
   readonly log: string[] = [];
   groupId = "p/1/0";
   readonly batchSizes: number[] = [];
@@ -31,7 +31,6 @@ export class FakePartition implements PartitionAccess {
   aheadMs = 0;
   /** Refuses every request with this. */
   refusal: TrilogError | null = null;
-  private index = 0;
 
   constructor(seed = 1) {
     this.faults = new Prng(seed);
@@ -59,11 +58,11 @@ export class FakePartition implements PartitionAccess {
     this.inFlight += 1;
     this.mostInFlight = Math.max(this.mostInFlight, this.inFlight);
     try {
-      await this.wait(1 + this.faults.below(3));
+      await sleep(this.clock, 1 + this.faults.below(3));
       if (this.refusal !== null) throw this.refusal;
       if (this.faults.chance(this.loss)) return await this.lost(deadlineMs);
       const answer = this.append((request as RequestOf<typeof produceMethod>).batch);
-      await this.wait(1 + this.faults.below(3));
+      await sleep(this.clock, 1 + this.faults.below(3));
       if (this.faults.chance(this.loss)) return await this.lost(deadlineMs);
       return answer as Answer;
     } finally {
@@ -77,14 +76,9 @@ export class FakePartition implements PartitionAccess {
 
   /** The topic is deleted and made again, under another number. */
   replace(): void {
-    this.machine = new PartitionMachine();
+    this.applier = new Applier();
     this.groupId = "p/2/0";
-    this.index = 0;
     this.log.length = 0;
-  }
-
-  wait(delayMs: number): Promise<void> {
-    return sleep(this.clock, delayMs);
   }
 
   settle<T>(promise: Promise<T>): Promise<T> {
@@ -92,17 +86,15 @@ export class FakePartition implements PartitionAccess {
   }
 
   private async lost(deadlineMs: number): Promise<never> {
-    await this.wait(deadlineMs);
+    await sleep(this.clock, deadlineMs);
     throw new TrilogError("deadline_exceeded", "Cannot call b1: no answer");
   }
 
   private append(batch: Uint8Array): ProduceAnswer {
     validateBatch(batch);
     this.batchSizes.push(batch.length);
-    this.index += 1;
-    const timeMs = 1_000 + Math.floor(this.clock.nowMs) + this.aheadMs;
-    const context = { index: this.index, term: 1, timeMs };
-    const result = produceAnswer.decode(this.machine.apply(batch, context));
+    this.applier.timeMs = 1_000 + Math.floor(this.clock.nowMs) + this.aheadMs;
+    const result = produceAnswer.decode(this.applier.data(batch));
     if (!result.duplicate) {
       for (const record of recordsOf(batch)) this.log.push(textOf(record.value!));
     }
@@ -141,7 +133,7 @@ export async function produceAll(
       heard += 1;
       results[at] = { error, offset: delivered?.offset ?? null };
     });
-    if (at % 7 === 0) await partition.settle(partition.wait(1));
+    if (at % 7 === 0) await partition.clock.run(1);
   }
   await partition.settle(producer.stop());
   return results;

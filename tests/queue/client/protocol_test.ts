@@ -58,6 +58,7 @@ const group = {
   partitions: 1,
   topics: ["logs"],
 };
+const changed = { version: 1 };
 const member = { group: "billing", member: "f00d" };
 const manager = { id: "m1", replicaId: "aa", address: "127.0.0.1:9001" };
 
@@ -73,20 +74,18 @@ const samples: readonly Sample[] = [
     brokers: [broker],
     managers: [{ ...manager, leader: true }],
   }),
-  sample(createTopicMethod, { requestId: "r", name: "logs", partitions: 3, settings }, {
-    version: 1,
-  }),
+  sample(createTopicMethod, { requestId: "r", name: "logs", partitions: 3, settings }, changed),
   sample(
     alterTopicMethod,
     { requestId: "r", name: "logs", partitions: null, retentionBytes: 0, retentionMs: null },
-    { version: 1 },
+    changed,
   ),
   sample(
     movePartitionMethod,
     { requestId: "r", topic: "logs", partition: 2, brokers: ["b1", "b2"] },
-    { version: 1 },
+    changed,
   ),
-  sample(deleteTopicMethod, { requestId: "r", name: "logs" }, { version: 1 }),
+  sample(deleteTopicMethod, { requestId: "r", name: "logs" }, changed),
   sample(
     registerBrokerMethod,
     {

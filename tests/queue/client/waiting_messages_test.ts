@@ -1,6 +1,7 @@
 /** Messages that are sent before their topic or partition is known. */
 
 import { assert, assertEquals } from "@std/assert";
+import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { Producer } from "../../../lib/queue/client/producer.ts";
 import { FakePartition, numbered, prepared } from "./producer_world.ts";
@@ -41,7 +42,7 @@ function growing(answerMs: number, grows: boolean) {
   partition.partitionCount = () => count;
   const { route } = partition;
   partition.route = async (_topic?: string, number = 0) => {
-    if (number >= count) await partition.wait(answerMs);
+    if (number >= count) await sleep(partition.clock, answerMs);
     if (grows) count = 2;
     return await route.call(partition);
   };
@@ -67,7 +68,7 @@ Deno.test("messages to an unknown partition hold back only those of that partiti
 Deno.test("a message to a partition that has just become known does not overtake those that waited for it", async () => {
   const { partition, producer } = await prepared({}, growing(5_000, false));
   const first = producer.send("t", { value: "first", partition: 1 });
-  await partition.settle(partition.wait(10));
+  await partition.clock.run(10);
   partition.partitionCount = () => 2;
   partition.route = FakePartition.prototype.route;
   let deliveredMs = Infinity;
@@ -81,7 +82,7 @@ Deno.test("a message to a partition that has just become known does not overtake
 });
 
 Deno.test("messages that wait for their topic count in the buffer, and are as they were when sent", async () => {
-  const partition = foundAfter((own) => own.wait(1_000));
+  const partition = foundAfter((own) => sleep(own.clock, 1_000));
   const producer = new Producer(partition, { bufferBytes: 10_000 });
   const value = new Uint8Array(1_000);
   let sent = 0;
@@ -101,7 +102,7 @@ Deno.test("a message waits for its topic as long as a delivery may take, and no 
   for (const awayMs of [20_000, 60_000]) {
     const partition = foundAfter(async (own) => {
       if (own.clock.nowMs >= awayMs) return;
-      await own.wait(5_000);
+      await sleep(own.clock, 5_000);
       throw new TrilogError("unavailable", "Cannot reach the managers: no manager answers");
     });
     const producer = new Producer(partition, { deliveryMs: 30_000 });
@@ -112,7 +113,7 @@ Deno.test("a message waits for its topic as long as a delivery may take, and no 
 });
 
 Deno.test("the time that a message waits for its topic is a part of its delivery time", async () => {
-  const partition = foundAfter((own) => own.wait(20_000));
+  const partition = foundAfter((own) => sleep(own.clock, 20_000));
   partition.refusal = new TrilogError("unavailable", "Cannot use t/0: no broker");
   const producer = new Producer(partition, { deliveryMs: 30_000 });
   const failedAt: [string, number][] = [];
@@ -121,7 +122,7 @@ Deno.test("the time that a message waits for its topic is a part of its delivery
       failedAt.push([`${value} ${code}`, Math.round(partition.clock.nowMs / 1_000)]);
     });
   void send("early");
-  await partition.settle(partition.wait(15_000));
+  await partition.clock.run(15_000);
   await partition.settle(send("late"));
   assertEquals(failedAt, [["early unavailable", 30], ["late unavailable", 45]]);
   await partition.settle(producer.stop());

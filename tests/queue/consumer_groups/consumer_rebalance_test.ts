@@ -13,7 +13,7 @@ import {
   produceToAll,
   repeatedBy,
   second,
-  World,
+  worldBehind,
   worldWith,
   worldWithMessages,
 } from "../client/consumer_world.ts";
@@ -23,18 +23,6 @@ const NO_TICK = { autoCommitMs: 3_600 * second } as const;
 
 function numbersOf(places: readonly TopicPartition[]): number[] {
   return places.map(({ partition }) => partition);
-}
-
-/** A group at offset 5 of partition 0, where retention dropped up to offset 10. */
-async function worldBehind(partitions: number): Promise<World> {
-  const world = await worldWith(partitions);
-  produceTo(world, 0, 0, 5);
-  const first = await world.started();
-  await world.settle(first.consumer.stop());
-  produceTo(world, 0, 5, 5);
-  produceTo(world, 0, 10, 5);
-  world.partition("t", 0).trim();
-  return world;
 }
 
 Deno.test("a partition that fails is heard of within a second, whatever backlog another has", async () => {

@@ -12,6 +12,7 @@ import {
   produceToAll,
   second,
   valuesOf,
+  worldBehind,
   worldWith,
   worldWithMessages,
 } from "../client/consumer_world.ts";
@@ -192,12 +193,7 @@ Deno.test("a member that does not commit in time loses the partition and gets an
 
 Deno.test("behind the trim a consumer ends with a clear error, or goes on where its options say", async () => {
   for (const onBehind of ["fail", "earliest", "latest"] as const) {
-    await using world = await worldWithMessages(1, 5);
-    const first = await world.started();
-    await world.settle(first.consumer.stop());
-    produceToAll(world, 1, 5, 5);
-    produceToAll(world, 1, 10, 5);
-    world.partition("t", 0).trim();
+    await using world = await worldBehind(1);
     const behind = await world.started({ onBehind });
     produceToAll(world, 1, 15, 1);
     await world.pass(second);

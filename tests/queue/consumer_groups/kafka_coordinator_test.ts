@@ -62,11 +62,8 @@ Deno.test("the partitions of a member that left go to the others, though the man
   const [a, b, c] = await stable(members, "abc");
   assertEquals(await members.together([c.leave()]), ["none"]);
   members.managers.elect("m2");
-  assertEquals(await members.together([a.heartbeat(), c.heartbeat(), c.leave()]), [
-    "rebalance_in_progress",
-    "unknown_member",
-    "unknown_member",
-  ]);
+  const refusals = await members.together([a.heartbeat(), c.heartbeat(), c.leave()]);
+  assertEquals(refusals, ["rebalance_in_progress", "unknown_member", "unknown_member"]);
   await members.together([a.takePart(), b.takePart()]);
   assertEquals((await members.view()).members.map(({ id }) => id), ["a", "b"]);
 });
@@ -345,8 +342,7 @@ Deno.test("of two members that take a place at once the later one has it", async
   await members.together([former.takePart()]);
   members.managers.replicationMs = 100;
   await members.together([first.join(), second.join()]);
-  const answers = await members.together([first.heartbeat(), second.heartbeat()]);
-  assertEquals(answers, ["fenced_instance", "none"]);
+  assertEquals(await members.heartbeats(first, second), ["fenced_instance", "none"]);
 });
 
 Deno.test("fifty members that start at once share one generation within seconds", async () => {

@@ -1,20 +1,16 @@
 import { assertEquals } from "@std/assert";
-import { groupAnswer, type PartitionCommand } from "../../../lib/queue/partition/commands.ts";
-import { PartitionMachine } from "../../../lib/queue/partition/machine.ts";
+import { groupAnswer } from "../../../lib/queue/partition/commands.ts";
 import { orCode } from "../../refusals.ts";
 import { Applier, keeping, keptBy } from "../partition/support.ts";
 
 /** A machine and what Kafka clients do to it. */
 function started() {
-  const machine = new PartitionMachine();
-  const applier = new Applier(machine);
-  const run = (command: PartitionCommand) =>
-    orCode(() => groupAnswer.decode(applier.command(command)));
-  const keep = (generation: number, offset: number | null, metadata: string | null = null) =>
-    run(keeping("g", offset, { born: 1, generation, member: "kafka", metadata }));
-  const claim = (generation: number, member: string) =>
-    run({ kind: "claim", group: "g", born: 1, generation, member });
-  return { machine, keep, claim };
+  const applier = new Applier();
+  const keep = (generation: number, offset: number | null, metadata: string | null = null) => {
+    const command = keeping("g", offset, { born: 1, generation, member: "kafka", metadata });
+    return orCode(() => groupAnswer.decode(applier.command(command)));
+  };
+  return { applier, machine: applier.machine, keep };
 }
 
 Deno.test("the last offset that a Kafka client keeps counts, with its remark", () => {
@@ -35,20 +31,19 @@ Deno.test("the last offset that a Kafka client keeps counts, with its remark", (
 });
 
 Deno.test("one fence serves Kafka clients and trilog's own", () => {
-  const { keep, claim } = started();
+  const { applier, keep } = started();
   assertEquals(keep(3, 5, "x"), { offset: 5 });
-  assertEquals(claim(4, "own"), { offset: 5 });
+  assertEquals(applier.claim("g", 4, "own", 1), { offset: 5 });
   assertEquals(keep(3, 6), "fenced");
   assertEquals(keep(4, 6), "fenced");
   assertEquals(keep(5, 6), { offset: 6 });
-  assertEquals(claim(4, "own"), "fenced");
+  assertEquals(applier.claim("g", 4, "own", 1), "fenced");
 });
 
 Deno.test("remarks are in the partition's snapshot", () => {
-  const { machine, keep } = started();
+  const { applier, machine, keep } = started();
   keep(3, 5, "größer");
-  const restored = new PartitionMachine();
-  restored.restore(machine.snapshot());
+  const restored = applier.restored().machine;
   assertEquals(keptBy(restored, "g", 1), keptBy(machine, "g", 1));
   assertEquals(restored.snapshot(), machine.snapshot());
 });

@@ -56,14 +56,6 @@ class Twins {
     return complete;
   }
 
-  restartOther(): void {
-    const machine = new PartitionMachine();
-    machine.restore(this.other.machine.snapshot());
-    const { index } = this.other;
-    this.other = new Applier(machine);
-    this.other.index = index;
-  }
-
   assertEqual(): void {
     assertEquals(this.other.machine.snapshot(), this.whole.machine.snapshot());
   }
@@ -82,7 +74,7 @@ Deno.test("after a summary a replica with emptied commands is equal to one with 
           const command = randomPosition(random, twins.whole.machine.endOffset);
           twins.command(command, random.chance(rate));
         }
-        if (random.chance(0.05)) twins.restartOther();
+        if (random.chance(0.05)) twins.other = twins.other.restored();
       }
       const { machine } = twins.other;
       differed += Number(!machine.isExact());
@@ -123,7 +115,7 @@ Deno.test("a large summary comes in parts, and counts when the last one is there
   assert(parts.length > 1);
   const take = (command: PartitionCommand) => {
     const answer = twins.command(command);
-    twins.restartOther();
+    twins.other = twins.other.restored();
     return summaryAnswer.decode(answer).complete;
   };
   assertEquals(take(parts.at(-1)!), false, "the first part is missing");
@@ -169,9 +161,9 @@ Deno.test("only commands that a summary makes up for may be emptied", () => {
 
 Deno.test("a snapshot of a version without summaries is restored, and the next summary counts", () => {
   const applier = new Applier(new PartitionMachine());
-  applier.command({ kind: "claim", group: "g", born: 0, generation: 2, member: "m" });
+  applier.claim("g", 2, "m");
   applier.data(batchOf(5));
-  applier.command({ kind: "commit", group: "g", generation: 2, member: "m", offset: 4 });
+  applier.commit("g", 2, "m", 4);
   const fields = unpack(applier.machine.snapshot()) as readonly Packable[];
   const restored = new Applier(new PartitionMachine());
   restored.machine.restore(pack(fields.slice(0, 7)));

@@ -22,9 +22,7 @@ import { VirtualClock } from "../../virtual_time.ts";
 import { HomeLog } from "../consumer_groups/home_log.ts";
 
 const part = (partition: number): Place => ({ topic: "t", partition, groupId: `p/1/${partition}` });
-const homePlace = (home: number): Place => {
-  return { topic: HOMES_TOPIC, partition: home, groupId: `g/${home}` };
-};
+const homePlace = (home: number) => ({ topic: HOMES_TOPIC, partition: home, groupId: `g/${home}` });
 
 class World {
   readonly clock = new VirtualClock();
@@ -34,7 +32,7 @@ class World {
   /** Places whose leaders do not answer. */
   readonly silent = new Set<string>();
   readonly deleted = new Set<string>();
-  /** Done while the word of a coordinator that a transaction has ended is on its way. */
+  /** Done while a coordinator's answer that a transaction has ended is on its way. */
   meanwhile: () => Promise<unknown> = () => Promise.resolve();
 
   async close(place: Place, ended: readonly EndedTransaction[]): Promise<void> {

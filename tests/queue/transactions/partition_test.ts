@@ -18,16 +18,13 @@ const FIRST = { producerId: P, producerEpoch: 0, baseSequence: 0, isTransactiona
 
 /** A partition with transactions, and each batch by the offset that it took. */
 class Ledger {
-  readonly applier = new Applier(new PartitionMachine());
+  readonly applier = new Applier();
+  readonly machine = this.applier.machine;
   private readonly sequences = new Map<string, number>();
   private decision = 0;
 
   constructor() {
     this.applier.level = 2;
-  }
-
-  get machine(): PartitionMachine {
-    return this.applier.machine;
   }
 
   /** A batch of `count` messages of a transaction; returns its offset or the code of its refusal. */
@@ -196,8 +193,7 @@ Deno.test("whatever happens, each message is committed, aborted or open as its t
         }
       }
       if (random.chance(0.1)) {
-        const restored = new PartitionMachine();
-        restored.restore(ledger.machine.snapshot());
+        const restored = ledger.applier.restored().machine;
         assertEquals(restored.snapshot(), ledger.machine.snapshot());
         assertEquals(restored.checksum(), ledger.machine.checksum());
       }

@@ -16,10 +16,10 @@ Deno.test("jobs go to one worker each; one that fails comes again after its paus
   // The repeat of a call gets the same jobs.
   assertEquals(await ask(world, "a", { turn: 1, room: 3 }), first);
   const results = first.map((job, at) => resultOf(job, at === 0 ? "retry" : "done"));
-  const startMs = world.scheduler.nowMs;
+  const startMs = world.nowMs;
   const [again] = await ask(world, "a", { turn: 2, room: 1, results, maxWaitMs: 5_000 });
   assertEquals([again.offset, again.attempt], [0, 2]);
-  assert(world.scheduler.nowMs - startMs >= 1_000);
+  assert(world.nowMs - startMs >= 1_000);
   assertEquals([again, first[1]].map((job) => world.leader.handOuts.of(job).length), [2, 1]);
   await ask(world, "a", { results: [resultOf(again, "retry")] });
   const table = world.table();
@@ -83,9 +83,9 @@ Deno.test("a message that is read while an entry is under way is handed out afte
   world.entryMs = 50;
   void world.call("a", { results: [resultOf(job, "done")] });
   world.clock.after(10, () => world.produce(0));
-  const startMs = world.scheduler.nowMs;
+  const startMs = world.nowMs;
   assertEquals((await waits).length, 1);
-  assert(world.scheduler.nowMs - startMs < 200);
+  assert(world.nowMs - startMs < 200);
 });
 
 Deno.test("a worker that dies after a long wait for its first job gives it to another", async () => {
@@ -105,7 +105,7 @@ Deno.test("a message that is put off or has expired is not handed out, and holds
   const [job] = await ask(world, "a", { turn: 1, room: 9, maxWaitMs: 1_000 });
   assertEquals(job.offset, 2);
   const [delayed] = await ask(world, "a", { turn: 2, room: 9, maxWaitMs: 10_000 });
-  assertEquals([delayed.offset, delayed.attempt, world.scheduler.nowMs >= 5_000], [0, 1, true]);
+  assertEquals([delayed.offset, delayed.attempt, world.nowMs >= 5_000], [0, 1, true]);
 });
 
 interface Delivered {
@@ -130,13 +130,13 @@ async function turmoil(seed: number, ordered: boolean): Promise<void> {
   const deliver = (worker: string, job: WorkJob) => {
     const place = `${job.partition}/${job.offset}`;
     const other = out.get(place);
-    const isTaken = other !== undefined && world.scheduler.nowMs - other.heardMs < leaseMs;
+    const isTaken = other !== undefined && world.nowMs - other.heardMs < leaseMs;
     assert(!isTaken, `${place} is with ${other?.worker} and ${worker} (seed ${seed})`);
     const overtakes = ordered && world.topic[job.partition].slice(0, job.offset)
       .filter(({ key }) => key !== null && job.key !== null && equalBytes(key, job.key))
       .some(({ offset }) => !done.has(`${job.partition}/${offset}`));
     assert(!overtakes, `${place} overtakes an earlier job of its key (seed ${seed})`);
-    out.set(place, { worker, heardMs: world.scheduler.nowMs, job });
+    out.set(place, { worker, heardMs: world.nowMs, job });
   };
   const work = async (name: string) => {
     // What it has said and no leader has confirmed.

@@ -67,6 +67,15 @@ Deno.test("offsets that a recovery has left out are passed, and are no jobs", as
   assertEquals([table.first, table.count("finished"), table.lost], [1_000_001, 2, 0]);
 });
 
+Deno.test("a job that waits for another try is over when a compaction has taken its message", async () => {
+  const world = filled(1, { backoffMs: 100 });
+  const [job] = await ask(world, "a", TAKE);
+  world.topic[0][0] = { ...world.topic[0][0], offset: 50 };
+  await ask(world, "a", { ...TAKE, turn: 2, results: [resultOf(job, "retry")] });
+  const table = world.table();
+  assertEquals([table.first, table.count("finished"), table.lost], [1, 0, 0]);
+});
+
 Deno.test("a topic that is made again is begun anew; words about the old one are void", async () => {
   const world = filled(1);
   const [old] = await ask(world, "a", TAKE);

@@ -1,7 +1,7 @@
 /** A home of groups with one leader after the other, and a topic that it reads: on virtual time. */
 
-import { assert } from "@std/assert";
 import { utf8 } from "../../../lib/base/bytes.ts";
+import { sleep } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { BatchRecord } from "../../../lib/queue/batch/batch_reader.ts";
@@ -21,14 +21,14 @@ import type {
 import { exactClock, SimClock } from "../../../lib/tools/sim/clock.ts";
 import { SimProcess } from "../../../lib/tools/sim/process.ts";
 import { Scheduler } from "../../../lib/tools/sim/scheduler.ts";
+import { VirtualTime } from "../../virtual_time.ts";
 
 /** A worker's first request, for all jobs that there are. */
 export const TAKE = { turn: 1, room: 1_000, maxWaitMs: 1_000 };
 /** The longest chain of awaits, with room to spare. */
 const MICROTASK_TURNS = 40;
 
-export class WorkWorld {
-  readonly scheduler = new Scheduler(MICROTASK_TURNS);
+export class WorkWorld extends VirtualTime {
   readonly process = new SimProcess(this.scheduler, "broker");
   readonly clock = new SimClock(this.process, exactClock);
   readonly machine = new GroupMachine();
@@ -58,6 +58,7 @@ export class WorkWorld {
   unread = 0;
 
   constructor(readonly settings: Partial<WorkSettings> = {}, partitions = 1) {
+    super(60_000, new Scheduler(MICROTASK_TURNS));
     for (let at = 0; at < partitions; at += 1) this.topic.push([]);
     this.leader = this.elect();
   }
@@ -72,6 +73,7 @@ export class WorkWorld {
   private elect(): Coordinator {
     const { term, clock, machine } = this;
     const isOver = () => term !== this.term;
+    const stampMs = () => Math.round(clock.monotonicMs());
     return new Coordinator({
       clock,
       logger: Object.create(silentLogger, {
@@ -85,20 +87,17 @@ export class WorkWorld {
         this.isCutOff
           ? Promise.reject(new TrilogError("not_leader", "Cannot read: test"))
           : Promise.resolve(),
-      stampMs: () => Math.round(clock.monotonicMs()),
-      propose: (command) =>
-        new Promise((resolve, reject) => {
-          const fault = this.fault();
-          clock.after(this.entryMs, () => {
-            const failed = new TrilogError("outcome_unknown", "Cannot say what became of it");
-            if (isOver() || fault === "lost") return reject(failed);
-            this.index += 1;
-            const context = { index: this.index, term, timeMs: Math.round(clock.monotonicMs()) };
-            const answer = machine.apply(command, context);
-            if (fault === "unanswered") reject(failed);
-            else resolve({ index: context.index, answer });
-          });
-        }),
+      stampMs,
+      propose: async (command) => {
+        const fault = this.fault();
+        await sleep(clock, this.entryMs);
+        const failed = new TrilogError("outcome_unknown", "Cannot say what became of it");
+        if (isOver() || fault === "lost") throw failed;
+        const index = this.index += 1;
+        const answer = machine.apply(command, { index, term, timeMs: stampMs() });
+        if (fault === "unanswered") throw failed;
+        return { index, answer };
+      },
       messages: {
         partitions: (topic) =>
           topic === "missing"
@@ -121,22 +120,21 @@ export class WorkWorld {
     });
   }
 
-  private read(partition: number, offset: number): Promise<Part> {
+  private async read(partition: number, offset: number): Promise<Part> {
     const records = this.topic[partition];
     if (offset < records.length) this.reads += 1;
     if (this.unread > 0) {
       this.unread -= 1;
-      return Promise.reject(new TrilogError("unavailable", "Cannot read: test"));
+      throw new TrilogError("unavailable", "Cannot read: test");
     }
-    return new Promise((resolve) => {
-      const look = (left: number) => {
-        const from = Math.max(offset, this.startOffset);
-        const found = records.slice(from, from + 7);
-        if (found.length === 0 && left > 0) return void this.clock.after(10, () => look(left - 1));
-        resolve({ records: found, startOffset: this.startOffset, endOffset: records.length });
-      };
-      this.clock.after(1, () => look(10));
-    });
+    const kept = () => records.slice(Math.max(offset, this.startOffset));
+    await sleep(this.clock, 1);
+    for (let left = 10; left > 0 && kept().length === 0; left -= 1) await sleep(this.clock, 10);
+    return {
+      records: kept().slice(0, 7),
+      startOffset: this.startOffset,
+      endOffset: records.length,
+    };
   }
 
   produce(
@@ -191,19 +189,10 @@ export class WorkWorld {
     return this.machine.group(group)!.lanes.get("p/1/0")!.table;
   }
 
-  /** Runs until it has an outcome. */
-  async settle<T>(work: Promise<T>): Promise<T> {
-    let isOver = false;
-    work.catch(() => {}).then(() => isOver = true);
-    await this.run(60_000, () => isOver);
-    assert(isOver, "it has an outcome within a minute");
-    return await work;
-  }
-
-  run(forMs: number, isDone?: () => boolean): Promise<boolean> {
+  override runTo(atMs: number, isDone?: () => boolean): Promise<boolean> {
     // What a test has just begun gets an event of its own, or time would pass without it.
     this.scheduler.after(0, "test", () => {});
-    return this.scheduler.runUntil(this.scheduler.nowMs + forMs, isDone);
+    return super.runTo(atMs, isDone);
   }
 }
 
