@@ -1,11 +1,20 @@
 /** PURE. The form of an RPC method; see `mod.ts`. */
 
-import * as t from "../../base/codec.ts";
+// By name: the declarations of the client's package cannot follow `import *`.
+import {
+  type Codec,
+  type Decoded,
+  name,
+  preceded,
+  record,
+  token,
+  whole,
+} from "../../base/codec.ts";
 
 export interface Method<Request, Answer> {
   readonly name: string;
-  readonly request: t.Codec<Request>;
-  readonly answer: t.Codec<Answer>;
+  readonly request: Codec<Request>;
+  readonly answer: Codec<Answer>;
   /** Left out: servers of all releases have it. */
   readonly later?: Later | undefined;
   /** It changes nothing: a request without an answer leaves nothing in doubt. */
@@ -26,13 +35,13 @@ export type RequestOf<M> = M extends Method<infer Request, infer _Answer> ? Requ
 export type AnswerOf<M> = M extends Method<infer _Request, infer Answer> ? Answer : never;
 
 /** The fields of a record, in the order in which they travel; or the codec of a value. */
-export type Form = Readonly<Record<string, t.Codec<unknown>>> | t.Codec<unknown>;
-type ValueOf<F extends Form> = F extends t.Codec<infer Value> ? Value
-  : { readonly [Field in keyof F]: t.Decoded<F[Field]> };
+export type Form = Readonly<Record<string, Codec<unknown>>> | Codec<unknown>;
+type ValueOf<F extends Form> = F extends Codec<infer Value> ? Value
+  : { readonly [Field in keyof F]: Decoded<F[Field]> };
 
-function codecOf<F extends Form>(form: F): t.Codec<ValueOf<F>> {
-  const codec = typeof form.decode === "function" ? form : t.record(form as t.Fields<object>);
-  return codec as t.Codec<ValueOf<F>>;
+function codecOf<F extends Form>(form: F): Codec<ValueOf<F>> {
+  const codec = typeof form.decode === "function" ? form : record(form as object);
+  return codec as Codec<ValueOf<F>>;
 }
 
 /** Describes a method. */
@@ -59,7 +68,7 @@ export interface Identified {
  */
 export interface CommandMethod<Fields, Answer> extends Method<Fields & Identified, Answer> {
   /** The request without its id, as it is stored: a field can only be added by `grown`. */
-  readonly fields: t.Codec<Fields>;
+  readonly fields: Codec<Fields>;
 }
 
 export function commandMethod<Fields extends Form, Answer extends Form>(
@@ -69,19 +78,19 @@ export function commandMethod<Fields extends Form, Answer extends Form>(
   later?: Later,
 ): CommandMethod<ValueOf<Fields>, ValueOf<Answer>> {
   const fields = codecOf(form);
-  const request = t.preceded({ requestId: t.token }, fields as t.Codec<ValueOf<Fields> & object>);
+  const request = preceded({ requestId: token }, fields as Codec<ValueOf<Fields> & object>);
   return { name: methodName, request, answer: codecOf(answer), later, fields };
 }
 
-export const changed = t.record({ version: t.whole });
+export const changed = record({ version: whole });
 /** The metadata version in which a change is visible: what most commands answer. */
-export type Changed = t.Decoded<typeof changed>;
+export type Changed = Decoded<typeof changed>;
 
 /** The first fields of every request to a partition: its Raft group, and the epoch of that. */
-export const partitionFields = { groupId: t.token, epoch: t.whole } as const;
+export const partitionFields = { groupId: token, epoch: whole } as const;
 
 /** The first fields of a broker or manager: its name, its identity, and where others dial it. */
-export const serverFields = { id: t.name, replicaId: t.token, address: t.token } as const;
+export const serverFields = { id: name, replicaId: token, address: token } as const;
 
 /** The first fields of what a member of a consumer group asks for. */
-export const memberFields = { group: t.name, member: t.token } as const;
+export const memberFields = { group: name, member: token } as const;
