@@ -17,9 +17,8 @@ function members(ids: string, ...topics: string[]): Subscriber[] {
 /** `a: x0 x1 | b: x2`. */
 function textOf(result: ReadonlyMap<string, string>): string {
   const byMember = Map.groupBy(result.keys(), (partition) => result.get(partition)!);
-  return [...byMember].map(([member, own]) => `${member}: ${own.sort().join(" ")}`).sort().join(
-    " | ",
-  );
+  return [...byMember.keys()].sort()
+    .map((member) => `${member}: ${byMember.get(member)!.sort().join(" ")}`).join(" | ");
 }
 
 interface Case {
