@@ -23,7 +23,7 @@ function commandBlocks(network: string): string[] {
   return blocks.map(([, commands]) => commands.replaceAll("10.0.0.", network));
 }
 
-// Only there does every address of 127.0.0.0/8 lead to the machine itself.
+// Only on Linux does every address of 127.0.0.0/8 lead to the machine itself.
 onLinux.test("the commands for three machines make a cluster with TLS, as they are written", async (harness) => {
   const root = harness.temporaryDirectory();
   const network = `127.${1 + Deno.pid % 250}.7.`;

@@ -52,9 +52,9 @@ export function listGroups({ flags, ...output }: Invocation<QueueFlags>): Promis
     const groups = [...(await consuming).groups, ...working];
     const objects = groups.map(({ name, ...group }) => ({ group: shownGroupName(name), ...group }));
     const columns = ["GROUP", "STATE", right("MEMBERS"), right("PARTITIONS"), "TOPICS"];
-    const rows = objects.map((
-      { group, state, members, partitions, topics },
-    ) => [group, state, members, partitions, topics.join(" ") || "-"]);
+    const rows = objects.map(({ group, state, members, partitions, topics }) => {
+      return [group, state, members, partitions, topics.join(" ") || "-"];
+    });
     await printResults(output, objects, tableLines(columns, rows));
     return 0;
   });

@@ -94,7 +94,8 @@ export class AppCommand {
     this.refuse(context, [...Object.keys(ownFlags), ...nodeOnly], (flag) => {
       return `--connect makes a terminal without a replica: leave out ${flag}`;
     });
-    return await withCaller(context.flags, "terminal", this.program, async (caller, history) => {
+    const names = { name: "terminal", program: this.program };
+    return await withCaller(context.flags, names, async (caller, history) => {
       const served = session.serve(newRepl(caller, history));
       return await unlessAborted(served, context.signal) ?? exitStatus.interrupted;
     });
@@ -115,8 +116,7 @@ export class AppCommand {
 /** Runs with a caller of this `name` and the file of `--record`, and closes both whatever happens. */
 export async function withCaller<T>(
   flags: SecretFlags & TlsFlags & { readonly record: string | undefined },
-  name: string,
-  program: string,
+  { name, program }: { readonly name: string; readonly program: string },
   run: (caller: RpcClient, history: RecordFile | null) => Promise<T>,
 ): Promise<T> {
   const caller = newCaller(flags, name);

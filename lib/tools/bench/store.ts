@@ -40,7 +40,7 @@ type StoreFlags = FlagValues<typeof storeFlags>;
 export function measureKv(
   { flags, json, terminal, signal }: Invocation<StoreFlags & { readonly size: number }>,
 ): Promise<number> {
-  return withCaller(flags, "bench", "bench", async (caller, history) => {
+  return withCaller(flags, { name: "bench", program: "bench" }, async (caller, history) => {
     const backend = new KvRemoteBackend(caller, flags.connect, systemClock);
     const options = { backend, clock: systemClock, unique: randomIdentity, timeoutMs: TIMEOUT_MS };
     const prefix = `bench-${randomIdentity()}-`;
@@ -77,7 +77,7 @@ export function measureKv(
 export function measureAtm(
   { flags, json, terminal, signal }: Invocation<StoreFlags>,
 ): Promise<number> {
-  return withCaller(flags, "bench", "bench", async (caller, history) => {
+  return withCaller(flags, { name: "bench", program: "bench" }, async (caller, history) => {
     const backend = new RemoteBackend(caller, flags.connect, systemClock);
     const options = { backend, clock: systemClock, unique: randomIdentity };
     const clients = Array.from({ length: flags.inFlight }, () => {

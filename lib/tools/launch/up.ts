@@ -81,9 +81,7 @@ async function showReady(plan: Plan, cluster: LocalCluster, output: ResultOutput
   const processes = [...plan.managers, ...plan.brokers]
     .map(({ role, id, address, http }) => ({ role, id, address, http, pid: cluster.pidOf(id) }));
   const bootstrap = plan.bootstrap.join(",");
-  const rows = processes.map((
-    { role, id, address, http = "", pid },
-  ) => [role, id, address, http, pid]);
+  const rows = processes.map((one) => [one.role, one.id, one.address, one.http ?? "", one.pid]);
   const titles = ["ROLE", "ID", "ADDRESS", "HTTP", right("PID")];
   await printResult(output, { bootstrap, processes }, [...tableLines(titles, rows), "ready"]);
   await output.terminal.flush();

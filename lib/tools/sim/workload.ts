@@ -66,7 +66,7 @@ export interface Read<Question, Answer> {
   readonly question: Question;
   readonly answer: Answer;
   readonly knownBefore: Index;
-  /** How many reads at the group had been answered when this one began. */
+  /** How many reads of the group had been answered when this one began. */
   readonly readsBefore: number;
   /** Highest index applied anywhere when the answer arrived. */
   readonly highestAfter: Index;

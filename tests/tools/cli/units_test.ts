@@ -45,8 +45,9 @@ Deno.test("durations without a unit, with a sign or below a millisecond are refu
     "5M",
     "1,5s",
     "1h 30",
+    "∞s",
   ];
-  for (const text of [...texts, "∞s"]) assertEquals(parseDuration(text), null, text);
+  for (const text of texts) assertEquals(parseDuration(text), null, text);
 });
 
 Deno.test("sizes read in binary and decimal units, and plain numbers are bytes", () => {
