@@ -26,9 +26,8 @@ const ANY_TOPIC = "any topic";
 
 export class Access implements UserDirectory {
   private users: ReadonlyMap<string, UserRecord> | null;
-  /** Version of the users that are known; 0: none yet. Only {@link take} changes these two. */
-  version = 0;
-  olderShare = 0;
+  private present = 0;
+  private share = 0;
   /** Set by what keeps this copy up to date; see `UserDirectory.current`. */
   isCurrent: () => boolean = () => true;
 
@@ -37,14 +36,19 @@ export class Access implements UserDirectory {
     this.users = known ? new Map() : null;
   }
 
+  /** Version of the users that are known; 0: none yet. */
+  get version(): number {
+    return this.present;
+  }
+
   /** Replaces the users that are known. */
   take(version: number, users: Iterable<UserRecord>): void {
-    this.version = version;
+    this.present = version;
     this.users = new Map([...users].map((user) => [user.name, user]));
     const isOlder = ({ verifiers }: UserRecord) =>
       verifiers["sha-256"].iterations === LEAST_ITERATIONS;
     const older = [...this.users.values()].filter(isOlder);
-    this.olderShare = older.length / Math.max(1, this.users.size);
+    this.share = older.length / Math.max(1, this.users.size);
   }
 
   get ready(): boolean {
@@ -58,6 +62,10 @@ export class Access implements UserDirectory {
   /** Whether clients have to log in. Where the users are not known yet, they have to. */
   get required(): boolean {
     return this.users === null || this.users.size > 0;
+  }
+
+  get olderShare(): number {
+    return this.share;
   }
 
   find(name: string): UserVerifiers | null {

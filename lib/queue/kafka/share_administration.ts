@@ -147,7 +147,7 @@ function alterHandler(host: GroupsHost): Handler<"AlterShareGroupOffsets"> {
       partitions.map((one) => ({ topic, partition: one.partitionIndex, offset: one.startOffset }))
     );
     const outcome = await outcomeOf(async () => {
-      if (!mayConsume(context, wanted.map(({ topic }) => topic))) throw noRight(groupId);
+      if (!mayConsume(context, topics.map(({ topicName }) => topicName))) throw noRight(groupId);
       // A group may be given its offsets before its first member comes.
       if (named.some(({ topicId }) => topicId !== NO_UUID)) {
         await changeShareGroup(host, groupId, []);
@@ -167,7 +167,8 @@ function deleteHandler(host: GroupsHost): Handler<"DeleteShareGroupOffsets"> {
     const named = await withIds(host, topics);
     const outcome = await outcomeOf(async () => {
       const { lanes } = await present(host, groupId, context);
-      const known = lanes.filter(({ topic }) => topics.some(({ topicName }) => topicName === topic))
+      const names = new Set(topics.map(({ topicName }) => topicName));
+      const known = lanes.filter(({ topic }) => names.has(topic))
         .map(({ topic, partition }) => ({ topic, partition, offset: null }));
       await reset(host, groupId, known, context);
     });

@@ -223,4 +223,7 @@ Deno.test("attack: a Kafka client without rights uses every api", async () => {
   for (const api of Object.keys(table) as ApiName[]) await refuse(api);
   const wanted = Object.entries(table).map(([api, [, codes]]) => [api, codes]);
   assertEquals(found, Object.fromEntries(wanted));
+  // A topic counts without partitions, too: the request would make the group.
+  const bare = { groupId: "new", topics: [{ topicName: name, partitions: [] }] };
+  assertEquals((await client.ask("AlterShareGroupOffsets", 0, bare)).errorCode, noTopic);
 });
