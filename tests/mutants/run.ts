@@ -85,9 +85,10 @@ async function failingSeed(seeds: readonly Seeds[]): Promise<string | null> {
     const words = [system, first, count, Infinity].map(String);
     const output = await failureOf(["run", "-A", "--no-check", UNTIL_FOUND, ...words]);
     // Seeds that need too long show nothing.
-    if (output !== null && !output.startsWith("no end")) {
-      return `${system} ${output.split("\n")[0]}`;
-    }
+    if (output === null || output.startsWith("no end")) continue;
+    const [line] = output.split("\n");
+    const { seed = "unknown", found = line } = line.startsWith("{") ? JSON.parse(line) : {};
+    return `${system} seed ${seed}: ${found}`;
   }
   return null;
 }

@@ -36,9 +36,8 @@ export function lostByWrite(
   if (lost === undefined) return null;
   const { directory, segment, position: at, length } = lost;
   const place = `bytes ${at} to ${at + length} of segment ${segment}`;
-  return `${path} is overwritten, which alone made ${place} in ${
-    groupDirectory(directory)
-  } durable`;
+  const group = groupDirectory(directory);
+  return `${path} is overwritten, which alone made ${place} in ${group} durable`;
 }
 
 function* partsIn(bytes: Uint8Array, seed: number): Generator<journal.Part> {

@@ -113,6 +113,7 @@ export async function simulate(seed: number, overrides: SimOverrides = {}): Prom
     operations: simulation.operations,
   });
   const rejections = new Rejections();
+  // A thrown `undefined` must not pass for a run that ended well.
   const thrown = await simulation.run().catch((error: unknown) => error ?? String(error));
   const rejection = await rejections.end();
   const error = thrown ?? rejection;

@@ -49,7 +49,7 @@ function take(world: World, servers: Map<string, SpecServer>, event: Exclude<Tra
 /** Checks every line; throws {@link NotAllowed} with the first that is no step. */
 export function checkTrace(lines: readonly string[]): ReadonlyMap<string, number> {
   const init: TraceEvent = JSON.parse(lines[0]);
-  demand(init.event === "Init", "the trace does not begin with Init");
+  demand(init.event === "Init", "line 1: the trace does not begin with Init");
   const world = new World(init.servers);
   const servers = new Map<string, SpecServer>();
   for (const [at, line] of lines.entries().drop(1)) {
