@@ -1,8 +1,8 @@
 /**
  * The part of MessagePack that trilog uses: null, booleans, numbers, strings, binary, arrays, and maps with
  * string keys. Decoding is a single walk, because hostile bytes must cost bounded memory: a length
- * counts only as far as there are bytes, nesting is limited, strings must be UTF-8, extension types
- * and whole numbers that a double cannot hold exactly are refused rather than bent.
+ * counts only as far as there are bytes, nesting is limited, strings must be UTF-8. Extension types,
+ * the key `__proto__` and whole numbers that a double cannot hold exactly are refused.
  *
  * The decoder of `@msgpack/msgpack` lets numbers lose digits, takes bytes that are not UTF-8 and
  * allocates by claimed counts. It would need a second walk before it; one walk that does both is a

@@ -47,7 +47,7 @@ interface Dial {
 const MOST_ATTEMPTS = 3;
 
 export abstract class Link<Options extends LinkOptions = LinkOptions> {
-  /** Null until a handshake was right, and after the connection's end. */
+  /** Null until a handshake was right, and after the connection's end. Others only read it. */
   connection: Connection | null = null;
   /** Between attempts to reach an address that does not answer. */
   protected readonly pauses: Backoff;

@@ -22,7 +22,7 @@ export interface HomeLeadership {
   readonly propose: (command: Uint8Array) => Promise<{ answer: Packable }>;
 }
 
-/** The machine's answer to a command. Rejects with `not_leader` and `deposed` in a later term. */
+/** The machine's answer to a command. In a later term: `not_leader`, with the text `deposed`. */
 export async function replicate(
   { propose, term }: Pick<HomeLeadership, "propose" | "term">,
   command: HomeCommand,

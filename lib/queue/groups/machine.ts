@@ -180,7 +180,7 @@ export class GroupMachine implements StateMachine {
     return sum;
   }
 
-  /** Applies a command that has an answer; null for the others. */
+  /** Applies a command that has an answer, which is never null; null for the others. */
   private answer(command: HomeCommand, context: ApplyContext): Packable {
     const { transactions, positions, members } = this;
     const { timeMs } = context;

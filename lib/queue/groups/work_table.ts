@@ -46,12 +46,8 @@ export class WorkTable {
   /** Open jobs by state; under `finished` all that ever were. */
   private readonly counts: Record<JobState, number>;
   /** Messages that were gone before their work was done. */
-  lost: number;
-  /**
-   * Partitions that the copies of dead jobs are spread over; 0: not noted yet. It stays while any job is
-   * dead, so that a copy that is sent again goes where the first went, also when the topic has grown.
-   */
-  letterPartitions: number;
+  private lostCount: number;
+  private letterCount: number;
 
   private constructor(stored: StoredTable) {
     this.jobs = new SpanMap(stored.first);
@@ -62,8 +58,8 @@ export class WorkTable {
       this.jobs.append(to, tagOf(state, tries), mark);
     }
     this.counts.finished = finished;
-    this.lost = lost;
-    this.letterPartitions = stored.letterPartitions;
+    this.lostCount = lost;
+    this.letterCount = stored.letterPartitions;
   }
 
   /** A group that begins at an offset. */
@@ -102,8 +98,20 @@ export class WorkTable {
     return this.jobs.to;
   }
 
+  get lost(): number {
+    return this.lostCount;
+  }
+
+  /**
+   * Partitions that the copies of dead jobs are spread over; 0: not noted yet. It stays while any job is
+   * dead, so that a copy that is sent again goes where the first went, also when the topic has grown.
+   */
+  get letterPartitions(): number {
+    return this.letterCount;
+  }
+
   noteLetterPartitions(count: number): void {
-    if (this.counts.dead > 0) this.letterPartitions ||= count;
+    if (this.counts.dead > 0) this.letterCount ||= count;
   }
 
   /** How many jobs are in a state; of `finished` all that ever were. */
@@ -160,7 +168,7 @@ export class WorkTable {
       if (kind === "defer" && state === "waiting") this.set(jobs, "waiting", tries, untilMs);
       if (kind === "revive" && state === "dead") this.set(jobs, "waiting", 0, 0);
     }
-    if (this.counts.dead === 0) this.letterPartitions = 0;
+    if (this.counts.dead === 0) this.letterCount = 0;
     const [head] = this.jobs.spans();
     if (head !== undefined && jobsOf(head).state === "finished") this.jobs.dropBefore(head.to);
   }
@@ -193,7 +201,7 @@ export class WorkTable {
   private lose(jobs: Jobs, messages: 0 | 1): void {
     this.set(jobs, "finished", 0, 0);
     this.counts.finished -= jobs.to - jobs.from;
-    this.lost += (jobs.to - jobs.from) * messages;
+    this.lostCount += (jobs.to - jobs.from) * messages;
   }
 }
 

@@ -31,6 +31,7 @@ Deno.test("frames come out the same however the stream is cut", () => {
     }
     assertEquals(seen, values);
     assertEquals(decoder.heldBytes, 0);
+    assertEquals(drain(decoder, encodeFrames("next")).map((bytes) => unpack(bytes)), ["next"]);
   }
 });
 
