@@ -127,10 +127,11 @@ export class Homes {
   }
 
   private serveWork(): void {
-    const { access } = this.options;
+    const { access, queue } = this.options;
     this.handle(workMethod, async (home, request, call) => {
       for (const topic of request.topics) access.authorize(call.principal, "consume", topic);
       const coordinator = await this.coordinator(home);
+      if (request.topics.length === 0) this.authorizeWhole(home, request.group, call);
       this.authorizeSettings(home, request, call);
       return await coordinator.work(request, call.from, () => call.signal.aborted);
     });
@@ -149,6 +150,10 @@ export class Homes {
     });
     this.handleGroup(resetWorkMethod, async (home, coordinator, { group, places }, call) => {
       for (const { topic } of places) access.authorize(call.principal, "consume", topic);
+      const begun = places.filter(({ offset }) => offset !== null);
+      this.authorizeLetters(home, group, begun.map(({ topic }) => topic), call);
+      // Rights are to topics. A lane under a foreign id would make all groups forget that partition.
+      for (const place of begun) await queue.pinnedRoute(place.topic, place.partition, place);
       coordinator.requireIdle("reset", group);
       await runAtHome(home, { kind: "reset", group, places });
       return {};
@@ -159,7 +164,8 @@ export class Homes {
       access.authorize(call.principal, "consume", lane?.topic ?? "*");
       if (deadLetters) access.authorize(call.principal, "produce", deadLetters);
       const coordinator = await this.coordinator(home);
-      await restoreLane(home, this.options.queue, request);
+      this.authorizeLetters(home, request.group, lane === null ? [] : [lane.topic], call);
+      await restoreLane(home, queue, request);
       coordinator.wake();
       return {};
     });
@@ -314,18 +320,34 @@ export class Homes {
     }
   }
 
-  /** Settings hold for all topics of a group, and its dead letters are written in the worker's name. */
+  /** Who names no topic speaks for the whole group; one without topics may get any. */
+  private authorizeWhole(home: ServedPartition, group: string, call: Call): void {
+    if (home.home!.group(group)?.lanes.size) this.authorize(home, group, call);
+    else this.options.access.authorize(call.principal, "consume", "*");
+  }
+
+  /** Settings hold for all topics of a group. */
   private authorizeSettings(home: ServedPartition, request: WorkRequest, call: Call): void {
-    const { group: name, topics, settings } = request;
-    const group = home.home!.group(name);
+    const { group, topics, settings } = request;
     const sets = maySet(request) && Object.values(settings).some((value) => value !== null);
-    if (sets && group !== undefined) this.authorize(home, name, call);
+    if (sets && home.home!.group(group) !== undefined) this.authorize(home, group, call);
+    const { deadLetters } = settings;
+    if (deadLetters) this.options.access.authorize(call.principal, "produce", deadLetters);
+    this.authorizeLetters(home, group, topics, call);
+  }
+
+  /** Dead letters are written in the name of whoever brings a topic into a group. */
+  private authorizeLetters(
+    { home }: ServedPartition,
+    name: string,
+    topics: readonly string[],
+    call: Call,
+  ): void {
+    const group = home!.group(name);
+    const deadLetters = group?.settings.deadLetters;
     const isNew = (topic: string) => !group!.lanes.values().some((lane) => lane.topic === topic);
-    const present = group?.settings.deadLetters;
-    const toPresent = present && topics.some(isNew) ? present : null;
-    for (const topic of [settings.deadLetters, toPresent]) {
-      if (topic) this.options.access.authorize(call.principal, "produce", topic);
-    }
+    if (!deadLetters || !topics.some(isNew)) return;
+    this.options.access.authorize(call.principal, "produce", deadLetters);
   }
 
   /** The present one, whose state is as new as any that was acknowledged before. */

@@ -303,8 +303,8 @@ export class Client {
     throw (ending.kind === "refused" ? refusal : gaveUp)(ending.error!, inDoubt);
   }
 
-  /** Where a request goes. Rejects with `topic_replaced` where the pin is of another topic. */
-  private async pinnedRoute(
+  /** @internal Where a request goes. Rejects with `topic_replaced` for a pin of another topic. */
+  async pinnedRoute(
     topic: string,
     partition: number,
     pin: PartitionPin | undefined,

@@ -87,7 +87,7 @@ function heartbeatHandler(host: GroupsHost): Handler<"ShareGroupHeartbeat"> {
     }));
   };
   return async ({ groupId, memberId, memberEpoch, subscribedTopicNames }, context) => {
-    const name = `${memberId} ${groupId}`;
+    const name = JSON.stringify([memberId, groupId]);
     const answer = (errorCode: number, epoch = memberEpoch, assignment: Assigned = null) => ({
       errorCode,
       memberId,

@@ -93,7 +93,7 @@ export class ShareSessions {
   take(peer: KafkaPeer, request: SessionRequest): ShareSession | number {
     const { groupId, memberId, shareSessionEpoch } = request;
     const sessions = this.of(peer);
-    const name = `${memberId} ${groupId}`;
+    const name = JSON.stringify([memberId, groupId]);
     const session = sessions.get(name);
     if (shareSessionEpoch === OPEN) {
       const [oldest] = sessions.keys();

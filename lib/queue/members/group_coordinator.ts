@@ -214,6 +214,11 @@ export class GroupCoordinator {
   private async admit(request: JoinGroupRequest, call: Call): Promise<GroupGeneration> {
     const { group, member } = request;
     await this.requireRights(request, call, request.topics);
+    // A member without topics would still hold up the others.
+    if (request.topics.length === 0) {
+      const topics = new Set(this.membersOf(group).flatMap(({ topics }) => topics));
+      for (const topic of topics) this.options.requireConsume(call, topic);
+    }
     this.requireRoom(request);
     await this.options.learn(request.topics);
     const { returning, ...fields } = request;
