@@ -3,6 +3,8 @@
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
+import type { Patch } from "./releases/builds.ts";
+import { nextRelease } from "./releases/next_build.ts";
 import { surfaceOf } from "./releases/surface.ts";
 
 const ROOT = join(import.meta.dirname!, "..");
@@ -28,4 +30,10 @@ Deno.test("the paths of modules in 2379b67 lead to the present ones", async () =
   const former = [await import("../lib/client/mod.ts"), await import("../lib/module/mod.ts")];
   const modules = [await import("trilog/client"), await import("trilog/raft")];
   assertEquals(former.map(Object.keys), modules.map(Object.keys));
+});
+
+Deno.test("the patches that make the next release fit the sources", () => {
+  const fits = ({ file, find }: Patch) =>
+    Deno.readTextFileSync(join(ROOT, file)).split(find).length === 2;
+  assertEquals(nextRelease.filter((patch) => !fits(patch)), []);
 });

@@ -14,8 +14,8 @@ export const nextRelease: readonly Patch[] = [
   // Topics have an owner.
   {
     file: "lib/queue/protocol/metadata.ts",
-    find: "    settings: topicSettings,\n  }),\n  changed,",
-    put: '    settings: topicSettings,\n    owner: t.since(3, t.text, ""),\n  }),\n  changed,',
+    find: "  settings: topicSettings,\n}, changed);",
+    put: '  settings: topicSettings,\n  owner: t.since(3, t.text, ""),\n}, changed);',
   },
   {
     file: "lib/queue/metadata/state.ts",
@@ -28,7 +28,7 @@ export const nextRelease: readonly Patch[] = [
     put: "      settings: fields.settings,\n      owner: fields.owner,\n",
   },
   {
-    file: "lib/tools/admin/topics.ts",
+    file: "lib/tools/operations/managers_client.ts",
     find: "name, partitions, settings };",
     put: 'name, partitions, settings, owner: name.startsWith("owned") ? "me" : "" };',
   },
@@ -46,12 +46,10 @@ export const nextRelease: readonly Patch[] = [
   // Offsets of groups are committed by another command.
   {
     file: COMMANDS,
-    find: "  commit: t.record({ group:",
-    put: "  commit_again: t.record({ group: t.name, generation: t.whole, member: t.token, " +
-      "offset: t.whole }),\n  commit: t.record({ group:",
+    find: "  commit: form(2,",
+    put: "  commit_again: form(200, { group: t.name, generation: t.whole, member: t.token, " +
+      "offset: t.whole }, 3),\n  commit: form(2,",
   },
-  { file: COMMANDS, find: "  commit: 2,\n", put: "  commit: 2,\n  commit_again: 200,\n" },
-  { file: COMMANDS, find: "drop_positions: 2", put: "commit_again: 3, drop_positions: 2" },
   { file: COMMANDS, find: '  "commit",\n', put: '  "commit",\n  "commit_again",\n' },
   {
     file: "lib/queue/partition/positions.ts",
