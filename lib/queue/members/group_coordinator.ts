@@ -214,8 +214,8 @@ export class GroupCoordinator {
   private async admit(request: JoinGroupRequest, call: Call): Promise<GroupGeneration> {
     const { group, member } = request;
     await this.requireRights(request, call, request.topics);
-    // A member without topics would still hold up the others.
-    if (request.topics.length === 0) {
+    // A newcomer without topics would still hold up the others.
+    if (request.topics.length === 0 && !this.isMember(group, member)) {
       const topics = new Set(this.membersOf(group).flatMap(({ topics }) => topics));
       for (const topic of topics) this.options.requireConsume(call, topic);
     }

@@ -76,6 +76,8 @@ Deno.test("a member without topics needs the rights of the whole group", async (
   };
   assertEquals(await join("root", ["orders"]), "done");
   assertEquals(await join("alice", []), "no right consume for orders");
+  // A member stays when its pattern matches nothing any more.
+  for (const topics of [["own"], []]) assertEquals(await join("alice", topics), "done");
 });
 
 Deno.test("a reset cannot name the partition of another topic", async () => {

@@ -139,7 +139,7 @@ export class ConsumerMembers {
   /** Null where the group knows what the member subscribes to now. */
   private async subscribe(beat: Heartbeat, context: RequestContext): Promise<Answer | null> {
     const { subscribedTopicNames: names, subscribedTopicRegex: pattern } = beat;
-    const key = JSON.stringify([beat.memberId, beat.groupId]);
+    const key = `${beat.memberId} ${beat.groupId}`;
     const joins = beat.memberEpoch === JOINS;
     const known = joins ? null : this.subscribed.get(key);
     if (names === null && pattern === null && !known) {
