@@ -95,7 +95,7 @@ function wasRefused({ votes }: Core): boolean {
   return [...votes.values()].includes(false);
 }
 
-/** Nobody has voted for another: late votes still count, and in a new term they would be void. */
+/** No voter has refused: late votes still count, and a new term would invalidate them. */
 function askAgain(core: Core): void {
   core.resetElectionTimer();
   askVoters(core, false, (request) => {
@@ -225,7 +225,7 @@ export function leaderUnreachable(core: Core): void {
   hastenElection(core);
 }
 
-/** Campaigns soon, and soon again where nothing comes of it. */
+/** Campaigns soon, and retries soon if that fails. */
 export function hastenElection(core: Core): void {
   core.hinted = true;
   core.hintedCampaigns = 0;

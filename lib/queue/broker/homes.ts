@@ -152,7 +152,7 @@ export class Homes {
       for (const { topic } of places) access.authorize(call.principal, "consume", topic);
       const begun = places.filter(({ offset }) => offset !== null);
       this.authorizeLetters(home, group, begun.map(({ topic }) => topic), call);
-      // Rights are to topics. A lane under a foreign id would make all groups forget that partition.
+      // Only the topic is authorized. Another partition's id would delete all groups' state of it.
       for (const place of begun) await queue.pinnedRoute(place.topic, place.partition, place);
       coordinator.requireIdle("reset", group);
       await runAtHome(home, { kind: "reset", group, places });
@@ -201,7 +201,7 @@ export class Homes {
       });
       return { answers: await Promise.all(answers) };
     });
-    // For these other brokers have checked what their clients may do.
+    // Peers only: the calling broker has authorized its client.
     this.handle(changePositionsMethod, async (home, { changes }) => {
       const { positions } = await this.leadership(home);
       return { answers: await Promise.all(changes.map((change) => positions.change(change))) };
@@ -224,7 +224,7 @@ export class Homes {
     for (const home of this.led.keys()) this.end(home);
   }
 
-  /** Groups are looked after though nobody asks for them. */
+  /** Starts and stops the coordinators as leadership changes, even without requests. */
   private look(): void {
     for (const [home, { term }] of this.led) if (!home.leadsIn(term)) this.end(home);
     for (const home of this.options.homes()) {
@@ -242,7 +242,7 @@ export class Homes {
     transactions.stop();
   }
 
-  /** The positions in the homes that are led here, for those who look for superfluous ones. */
+  /** The positions in the homes that are led here, for the removal of stale ones. */
   *kept(): Iterable<KeptTables> {
     for (const [led, { term, positions }] of this.led) {
       if (!led.leadsIn(term)) continue;
@@ -294,7 +294,7 @@ export class Homes {
     serve(rpc, method, answer, reach);
   }
 
-  /** Serves a method about a work group, for those whom {@link authorize} lets pass. */
+  /** Serves a method about a work group, after {@link authorize}. */
   private handleGroup<Request extends PartitionRequest & { readonly group: string }, Answer>(
     method: Method<Request, Answer>,
     run: (
@@ -320,7 +320,7 @@ export class Homes {
     }
   }
 
-  /** Who names no topic speaks for the whole group; one without topics may get any. */
+  /** A request without topics needs the right to all of the group's, or to `*` if it has none. */
   private authorizeWhole(home: ServedPartition, group: string, call: Call): void {
     if (home.home!.group(group)?.lanes.size) this.authorize(home, group, call);
     else this.options.access.authorize(call.principal, "consume", "*");
@@ -336,7 +336,7 @@ export class Homes {
     this.authorizeLetters(home, group, topics, call);
   }
 
-  /** Dead letters are written in the name of whoever brings a topic into a group. */
+  /** Adding a topic to a group needs the right to produce to its dead-letter topic. */
   private authorizeLetters(
     { home }: ServedPartition,
     name: string,

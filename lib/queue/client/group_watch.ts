@@ -1,6 +1,6 @@
 /**
  * What a member sees of the others. One that was killed keeps its partitions until its session ends:
- * whoever has come to the end before that has to wait for them.
+ * a member that has finished its own must wait for them.
  */
 
 import { sleep } from "../../base/clock.ts";
@@ -29,7 +29,7 @@ export interface WatchOptions {
 }
 
 export class GroupWatch {
-  /** The member that is waited for, for people; null: none is. */
+  /** Display name of the awaited member; null: none. */
   awaited: string | null = null;
 
   constructor(

@@ -62,7 +62,7 @@ export class JobSupply {
   private readonly clock: Clock;
   /** Fetched and not handed out. */
   private fetched: Fetched[] = [];
-  /** All that are in this worker's hands, by delivery. */
+  /** All jobs that this worker holds, by delivery. */
   private readonly held = new Map<string, WorkJob>();
   private takers: Taker[] = [];
   private said: Said[] = [];
@@ -200,7 +200,7 @@ export class JobSupply {
     const maxWaitMs = this.isConnected ? LONG_WAIT_MS : FIRST_WAIT_MS;
     const request = { turn: this.turn, room, maxWaitMs };
     const answer = await this.ask(request, [], this.isUnsure ? [...this.held.values()] : null);
-    // Jobs may have left for this worker in an answer that never came.
+    // A lost answer may have delivered jobs to this worker.
     this.isUnsure = answer === null;
     if (answer === null) return;
     const sinceMs = this.fetchedMs = this.clock.monotonicMs();
@@ -298,7 +298,7 @@ export class JobSupply {
     }
   }
 
-  /** Nobody gets a job any more. */
+  /** No more jobs are handed out. */
   private fail(reason: unknown): void {
     this.failure = reason;
     this.looks?.cancel();

@@ -13,7 +13,7 @@ export interface Stall extends Told, Evidence {
 /** The messages of scenarios that timed out. */
 const WAITED = /^no leader|^no agreement|^index \d+ was not applied/;
 
-/** Null: the run did not wait in vain, or it shows too little. */
+/** Null: the run did not time out, or its recording is too short. */
 export function stallIn(run: Run, reported: string): Stall | null {
   if (!WAITED.test(reported)) return null;
   const states = new Map(run.states.map((state) => [state.server, state]));
