@@ -36,7 +36,7 @@ export class LatestAssignments {
 
   /** The same for a topic's partition. */
   replicaOf(topic: string, partition: number): AssignedReplica | undefined {
-    return this.byLabel.get(`${topic}/${partition}`);
+    return this.byLabel.get(labelOf({ topic, partition }));
   }
 
   /** Address of a broker, as the managers have it. */
