@@ -11,8 +11,14 @@ import { TrilogError } from "./errors.ts";
 /** What the first releases agree on: they know no other. */
 export const FIRST_LEVEL = 1;
 
+/** This level added group coordinators, work groups, transactions and compaction. */
+export const SECOND_LEVEL = 2;
+
+/** This level is not released yet, so what it stores and sends may still change. */
+export const THIRD_LEVEL = 3;
+
 /** The highest level that this build knows. */
-export const HIGHEST_LEVEL = 2;
+export const HIGHEST_LEVEL = 3;
 
 /** What has a level of its own; without one it has the first. */
 export interface Levelled {

@@ -10,17 +10,17 @@ const TOPICS = "lib/queue/metadata/topics.ts";
 const COMMANDS = "lib/queue/partition/commands.ts";
 
 export const nextRelease: readonly Patch[] = [
-  { file: LEVELS, find: "HIGHEST_LEVEL = 2;", put: "HIGHEST_LEVEL = 3;" },
+  { file: LEVELS, find: "HIGHEST_LEVEL = 3;", put: "HIGHEST_LEVEL = 4;" },
   // Topics have an owner.
   {
     file: "lib/queue/protocol/metadata.ts",
     find: "  settings: topicSettings,\n}, changed);",
-    put: '  settings: topicSettings,\n  owner: t.since(3, t.text, ""),\n}, changed);',
+    put: '  settings: topicSettings,\n  owner: t.since(4, t.text, ""),\n}, changed);',
   },
   {
     file: "lib/queue/metadata/state.ts",
     find: "  partitions: t.list(partitionCodec),\n",
-    put: '  partitions: t.list(partitionCodec),\n  owner: t.since(3, t.text, ""),\n',
+    put: '  partitions: t.list(partitionCodec),\n  owner: t.since(4, t.text, ""),\n',
   },
   {
     file: TOPICS,
@@ -36,7 +36,7 @@ export const nextRelease: readonly Patch[] = [
   {
     file: TOPICS,
     find: "`Cannot ${act}: it exists`",
-    put: "`Cannot ${act}: ${(level ?? 1) >= 3 ? 'there is one of that name' : 'it exists'}`",
+    put: "`Cannot ${act}: ${(level ?? 1) >= 4 ? 'there is one of that name' : 'it exists'}`",
   },
   {
     file: TOPICS,
@@ -48,7 +48,7 @@ export const nextRelease: readonly Patch[] = [
     file: COMMANDS,
     find: "  commit: form(2,",
     put: "  commit_again: form(200, { group: t.name, generation: t.whole, member: t.token, " +
-      "offset: t.whole }, 3),\n  commit: form(2,",
+      "offset: t.whole }, 4),\n  commit: form(2,",
   },
   { file: COMMANDS, find: '  "commit",\n', put: '  "commit",\n  "commit_again",\n' },
   {
@@ -59,7 +59,7 @@ export const nextRelease: readonly Patch[] = [
   {
     file: "lib/queue/broker/homes.ts",
     find: "move(led.positions, place, command)",
-    put: 'move(led.positions, place, home.replica.level >= 3 && command.kind === "commit" ? ' +
+    put: 'move(led.positions, place, home.replica.level >= 4 && command.kind === "commit" ? ' +
       '{ ...command, kind: "commit_again" } : command)',
   },
 ];

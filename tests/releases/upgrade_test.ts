@@ -243,8 +243,8 @@ for (const { name, turns, tried } of orders) {
           }
         }
       }
-      await levelIs(/^level 1; all servers know level 2/, level);
-      await levelIs(/^level 2/, () => level("--raise"));
+      await levelIs(/^level 1; all servers know level 3/, level);
+      await levelIs(/^level 3/, () => level("--raise"));
       await load.passes();
       await refusesOld(harness, cluster, load, { old, present });
       await load.end();
@@ -266,7 +266,7 @@ fromOld(
       await Promise.all(servers.map((server) => replace(harness, server, present, false)));
     }
     await settled(cluster);
-    await levelIs(/^level 2/, () => levelCommand(harness, present, cluster.bootstrap)("--raise"));
+    await levelIs(/^level 3/, () => levelCommand(harness, present, cluster.bootstrap)("--raise"));
     await load.passes();
     await positions.move();
     await positions.goOn();
@@ -292,14 +292,14 @@ async function refusesOld(
   const [broker] = cluster.brokers;
   const disk = new DenoDisk(join(cluster.data, broker.id));
   await eventually("the broker's directory to have the level", async () => {
-    if (readLevel(disk, IDENTITY_FILE, Magic.identity) === 2) return true;
+    if (readLevel(disk, IDENTITY_FILE, Magic.identity) === 3) return true;
     await load.passes();
     return null;
   });
   await broker.process.kill();
   const outdated = harness.startCommand(old, ...broker.args);
   assertEquals(await outdated.status(), 1);
-  assertMatch(outdated.text("stderr"), /format version 5/);
+  assertMatch(outdated.text("stderr"), /format version 6/);
   broker.process = harness.startCommand(present, ...broker.args);
   await settled(cluster);
 }
@@ -324,8 +324,8 @@ Deno.test("servers of this and of the next release in one cluster lose no topic 
       topics.push(name);
     }
     const early = await ask(next, "topic", "create", "owned-1");
-    assertMatch(early.stderr, /Cannot run topics.create with owner: the cluster is of level 2/);
-    await levelIs(/^level 3/, () => ask(next, "cluster", "level", "--raise"));
+    assertMatch(early.stderr, /Cannot run topics.create with owner: the cluster is of level 3/);
+    await levelIs(/^level 4/, () => ask(next, "cluster", "level", "--raise"));
     assertMatch((await ask(next, "topic", "create", "logs")).stderr, /there is one of that name/);
     assertEquals((await ask(next, "topic", "create", "owned-1")).code, 0);
     await load.end();
@@ -393,8 +393,8 @@ for (const { program, nodeFlags, command, answer } of kinds) {
         await replace(harness, node, present, at !== 1);
         await works(20);
       }
-      await levelIs(/^level 1; all servers know level 2/, level);
-      await levelIs(/^level 2/, () => level("--raise"));
+      await levelIs(/^level 1; all servers know level 3/, level);
+      await levelIs(/^level 3/, () => level("--raise"));
       await works(20);
       // All of them replay a log that has both levels.
       await Promise.all(nodes.map((node) => replace(harness, node, present, true)));

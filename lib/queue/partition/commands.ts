@@ -9,7 +9,7 @@
 
 import * as t from "../../base/codec.ts";
 import { isErrorCode, TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, SECOND_LEVEL } from "../../base/levels.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 
 /** What a member of a group claims a partition with. */
@@ -29,8 +29,6 @@ const endedTransaction = t.record({
   decision: t.record({ term: t.whole, index: t.whole }),
   commit: t.flag,
 });
-
-const SECOND_LEVEL = 2;
 
 /** `code` is in stored logs: never reuse one. Before the level `since` the command is unknown. */
 function form<T extends object>(code: number, fields: t.Fields<T>, since: number = FIRST_LEVEL) {
