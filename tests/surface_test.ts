@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import type { Patch } from "./releases/builds.ts";
+import { type Patch, RELEASES } from "./releases/builds.ts";
 import { nextRelease } from "./releases/next_build.ts";
 import { surfaceOf } from "./releases/surface.ts";
 
@@ -17,7 +17,7 @@ function isThere(line: string): boolean {
   return present.has(line) || (kind === "module" && existsSync(join(ROOT, path)));
 }
 
-for (const release of ["2379b67", "a208c72"]) {
+for (const release of RELEASES) {
   Deno.test(`nothing that programs could use of ${release} is gone`, () => {
     const surface = Deno.readTextFileSync(join(ROOT, "tests/releases", release, "surface.txt"));
     const lines = surface.trimEnd().split("\n");

@@ -8,8 +8,10 @@ import { join } from "@std/path";
 import { make, MemoryPersister, Network } from "trilog/raft";
 import * as present from "trilog/client";
 import { eventually, freeAddress, jsonLines, ROOT } from "../e2e/harness.ts";
+import { LEVEL_2_RELEASE, RELEASES } from "../releases/builds.ts";
 import { type Library, messagesOf } from "../releases/messages.ts";
 import { Program } from "../releases/program.ts";
+import { answersOfServer, SERVER_TOKEN, STORED_USER } from "../releases/server_data.ts";
 import { metricLines } from "../releases/service_surface.ts";
 import { unpackInto } from "../releases/stored.ts";
 
@@ -19,11 +21,12 @@ interface Answers {
   readonly messages: Record<string, readonly [from: number, end: number, checksum: string]>;
   readonly groups: readonly { readonly words: readonly string[]; readonly answer: Json }[];
   readonly size: Json;
+  /** Releases before level 2 have no `trilog server`. */
+  readonly server?: Json;
   readonly bank: readonly Json[];
   readonly store: readonly Json[];
 }
 
-const RELEASES = ["2379b67", "a208c72"];
 const program = await Program.load();
 
 /** The parts of `actual` that `expected` has: later releases may say more. */
@@ -145,6 +148,7 @@ for (const release of RELEASES) {
         await eventually("the level to rise", () => done(["cluster", "level", "--raise", ...at]));
         // A partition hands them over when it is written to.
         await eventually("a home to have the positions of a partition", async () => {
+          if (release === LEVEL_2_RELEASE) return true;
           await program.run(["consume", "logs", "--group", "probe", "--max", "1", ...at]);
           const words = ["--group", "logs/0", "--records"];
           const records = await done(["inspect", join(folder, `queue-${end}`, "b1"), ...words]);
@@ -216,6 +220,34 @@ for (const release of RELEASES) {
       assertEquals(sums(found), sums(messages));
       const consume = ["consume", "orders", "--on-out-of-range", "error", "--max", "3"];
       assertEquals((await done([...consume, ...cluster])).split("\n").length, 4);
+    });
+  });
+}
+
+/** Starts a `trilog server` on a directory; returns a function that runs commands against it. */
+async function startServer(folder: string, data: string) {
+  const secret = (name: string, text: string) => {
+    Deno.writeTextFileSync(join(folder, name), text, { mode: 0o600 });
+    return join(folder, name);
+  };
+  const [address, token] = [freeAddress(), ["--token-file", secret("token", SERVER_TOKEN)]];
+  await program.serve(["server", "--listen", address, "--data", join(folder, data), ...token]);
+  const login = ["--user", STORED_USER.name, "--password-file"];
+  login.push(secret("password", STORED_USER.password));
+  return {
+    run: (words: readonly string[]) => done([...words, "--bootstrap", address, ...token]),
+    asUser: (words: readonly string[]) => done([...words, "--bootstrap", address, ...login]),
+  };
+}
+
+for (const data of ["server-clean", "server-hard"]) {
+  Deno.test(`the transactions, jobs, compacted topic and users in ${data} of ${LEVEL_2_RELEASE} open`, async () => {
+    await withStored(LEVEL_2_RELEASE, async (folder, { server }) => {
+      const { run, asUser } = await startServer(folder, data);
+      assertEquals<unknown>(await eventually("the server", () => answersOfServer(run)), server);
+      await eventually("the level to rise", () => run(["cluster", "level", "--raise"]));
+      assertEquals<unknown>(await answersOfServer(run), server);
+      assertEquals(await asUser(["consume", "paid"]), "first\nsecond\n");
     });
   });
 }

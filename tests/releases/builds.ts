@@ -11,6 +11,12 @@ const ROOT = join(import.meta.dirname!, "..", "..");
 /** The last release whose servers know the first level only. */
 export const RELEASED = "a208c724";
 
+/** The last release whose servers know levels 1 and 2 only. */
+export const LEVEL_2_RELEASE = "e70965e8";
+
+/** All releases, oldest first. Each has a folder of its name here. */
+export const RELEASES = ["2379b67", "a208c72", LEVEL_2_RELEASE] as const;
+
 /** Whether this repository has the sources of a commit: a shallow clone has not. */
 export function hasSources(commit: string): boolean {
   const args = ["cat-file", "-e", `${commit}^{commit}`];

@@ -12,6 +12,7 @@ import { eventually, Harness, type Running, sleep } from "../e2e/harness.ts";
 import { STORED_PORTS } from "../e2e/ports.ts";
 import { outputOf } from "../programs.ts";
 import { messagesOf } from "./messages.ts";
+import { answersOfServer, fillServer, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
 import { packFolder } from "./stored.ts";
 
 const PARTITIONS = ["logs/0", "orders/0", "orders/1", "orders/2", "kept/0", "web/0", "web/1"];
@@ -133,6 +134,36 @@ async function makeQueue(client: string): Promise<object> {
   return answers;
 }
 
+/** One `trilog server` with the features of level 2, and its backup. */
+async function makeServer(client: string): Promise<object> {
+  const secret = (name: string, text: string) => {
+    Deno.writeTextFileSync(join(work, name), text, { mode: 0o600 });
+    return join(work, name);
+  };
+  const token = ["--token-file", secret("token", SERVER_TOKEN)];
+  const flags = ["--listen", address(50), "--data", join(work, "server"), ...token];
+  const start = () => harness.start("server", ...flags, "--segment-bytes", "16KiB");
+  const run = (words: readonly string[], input = "") => {
+    const at = words.includes("--") ? words.indexOf("--") : words.length;
+    return done(words.toSpliced(at, 0, "--bootstrap", address(50), ...token), input);
+  };
+  const first = start();
+  await fillServer(run, client, address(50));
+  const password = ["--new-password-file", secret("password", STORED_USER.password)];
+  await run(["user", "add", "root", "--admin", ...password]);
+  await run(["user", "add", STORED_USER.name, ...password]);
+  await run(["grant", STORED_USER.name, "consume", "paid"]);
+  await run(["cluster", "backup", join(work, "kept", "server-backup"), "--with-data"]);
+  const answers = await answersOfServer(run);
+  await first.kill();
+  keep("server", "server-hard");
+  const second = start();
+  await eventually("the server", () => answersOfServer(run));
+  await second.terminate();
+  keep("server", "server-clean");
+  return answers;
+}
+
 /** Three nodes of the bank or the store; `input`: commands, one a line. */
 async function makeNodes(
   program: "atm" | "kv",
@@ -207,6 +238,7 @@ try {
   const client = await bundle("client");
   const answers = {
     ...await makeQueue(client),
+    server: await makeServer(client),
     bank: await makeNodes("atm", 30, deposits, BANK),
     store: await makeNodes("kv", 40, entries, STORE),
   };

@@ -3,7 +3,14 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { freePort, withHarness } from "../e2e/harness.ts";
-import { buildPresent, buildReleased, hasSources, RELEASED, temporaryDirectory } from "./builds.ts";
+import {
+  buildPresent,
+  buildReleased,
+  hasSources,
+  RELEASED,
+  RELEASES,
+  temporaryDirectory,
+} from "./builds.ts";
 import { OF_OWN_PROCESSES } from "./operating.ts";
 import { missingOf, outcomesOf, processes } from "./outcomes.ts";
 import { Program } from "./program.ts";
@@ -18,7 +25,7 @@ Deno.test("commands print the keys and end with the statuses that they had in re
     const folder = harness.temporaryDirectory();
     const surroundings = { runner, processes: processes(harness), commands, folder, freePort };
     const present = new Set(await outcomesOf(surroundings));
-    assertEquals(["2379b67", "a208c72"].flatMap((release) => missingOf(release, present)), []);
+    assertEquals(RELEASES.flatMap((release) => missingOf(release, present)), []);
   }, build);
 });
 
