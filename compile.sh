@@ -5,7 +5,8 @@
 #   deno task compile [--target aarch64-unknown-linux-gnu]
 #   sh compile.sh --modules DIRECTORY        only the program's modules, which deno runs
 #
-# A build for another system is dist/trilog-TARGET. Runs in any POSIX shell.
+# A build for another system is dist/trilog-TARGET, and one for Windows ends in .exe. Runs in any
+# POSIX shell.
 #
 # DENO            the deno to build with and, in a self-extracting file, to ship
 # DENORT_BIN      a runtime base for `deno compile`, instead of the download
@@ -47,8 +48,13 @@ deno=$(find_deno)
 version=$("$deno" eval 'console.log(Deno.version.deno)')
 host=$("$deno" eval 'console.log(Deno.build.target)')
 target=${target:-$host}
-output=dist/trilog
-[ "$target" = "$host" ] || output=dist/trilog-$target
+# `deno compile` appends .exe to the name of a Windows program that lacks it.
+case $target in
+  *-windows-*) suffix=.exe ;;
+  *) suffix= ;;
+esac
+output=dist/trilog$suffix
+[ "$target" = "$host" ] || output=dist/trilog-$target$suffix
 
 # The least that works: files anywhere (data directories, tokens), the network, our own variables,
 # what the system says of itself (free space, users, its name and authorities), and starting ourselves
@@ -80,7 +86,7 @@ compile_with_base() {
   fi
   eval "set -- $options"
   if briefly "$deno" compile --quiet --no-check --no-prompt --target "$target" --allow-run \
-    "$@" --output "$work/trilog" "$program/main.js" 2>"$work/log"; then
+    "$@" --output "$work/trilog$suffix" "$program/main.js" 2>"$work/log"; then
     rm -f "$remembered"
     return 0
   fi
@@ -108,7 +114,7 @@ target_deno() {
     aarch64-unknown-linux-gnu) package=linux-arm64-glibc ;;
     x86_64-apple-darwin) package=darwin-x64 ;;
     aarch64-apple-darwin) package=darwin-arm64 ;;
-    *) fail "Cannot build for $target: the runtime base cannot be had, and a self-extracting file needs a Unix shell" ;;
+    *) fail "Cannot build for $target: the runtime base cannot be downloaded, and npm has no deno for it; name one in DENO_BIN_TARGET" ;;
   esac
   (cd "$work" && npm pack --silent "@deno/$package@$version" >/dev/null 2>&1 &&
     tar -xzf ./*.tgz package/deno) ||
@@ -121,6 +127,8 @@ sum_of() { cksum <"$1"; }
 hash_of() { "$deno" eval 'const h = await crypto.subtle.digest("SHA-256", Deno.readFileSync(Deno.args[0])); console.log(new Uint8Array(h).toHex().slice(0, 16));' "$1"; }
 
 build_self_extracting() {
+  [ -z "$suffix" ] ||
+    fail "Cannot build for $target: the runtime base cannot be downloaded ($(cat "$remembered")), and a self-extracting file needs a Unix shell; name a downloaded denort.exe in DENORT_BIN"
   stub=$work/stub
   mark=@STUB_SIZE@
   runtime=$(target_deno)
@@ -166,5 +174,5 @@ else
   build_self_extracting
   kind="self-extracting (the runtime base of deno $version for $target cannot be had: $(cat "$remembered"))"
 fi
-mv -f "$work/trilog" "$output"
+mv -f "$work/trilog$suffix" "$output"
 echo "$output: $target, $kind, $(size_of "$output") bytes"

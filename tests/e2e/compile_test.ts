@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { copySync } from "@std/fs";
 import { join } from "@std/path";
-import { processes, ROOT } from "./harness.ts";
+import { type Harness, processes, ROOT } from "./harness.ts";
 
 /** Longest time for a build, on a busy machine. */
 const COMPILE_MS = 300_000;
@@ -14,20 +14,43 @@ const DENO = `#!/bin/sh
 exec "${Deno.execPath()}" "$@"
 `;
 
-processes.test("where deno's compiler fails a file is made that unpacks itself", async (harness) => {
+/** Stands in for deno. Its compiler names the output as the real one does for a Windows target. */
+const DENO_FOR_WINDOWS = `#!/bin/sh
+[ "$1" = compile ] || exec "${Deno.execPath()}" "$@"
+while [ "$1" != --output ]; do shift; done
+echo "a Windows program" > "\${2%.exe}.exe"
+`;
+
+const WINDOWS = "x86_64-pc-windows-msvc";
+
+/** Copies the sources; `compile` runs their compile.sh with `script` in the place of deno. */
+function copiedSources(harness: Harness, script: string) {
   const copy = harness.temporaryDirectory();
   const files = ["main.ts", "deno.json", "deno.lock", "compile.sh", "LICENSE"];
   for (const name of [...files, "lib", "cmd", "tests", "docs"]) {
     copySync(join(ROOT, name), join(copy, name));
   }
   const deno = join(copy, "deno");
-  Deno.writeTextFileSync(deno, DENO, { mode: 0o755 });
-  const compile = async (...settings: string[]) => {
-    const words = ["env", `DENO=${deno}`, ...settings, "sh", join(copy, "compile.sh")];
+  Deno.writeTextFileSync(deno, script, { mode: 0o755 });
+  const compile = async (settings: readonly string[] = [], ...flags: string[]) => {
+    const words = ["env", `DENO=${deno}`, ...settings, "sh", join(copy, "compile.sh"), ...flags];
     const process = harness.startCommand("sh", join(ROOT, ".ci/newcomer"), ...words);
     const code = await process.status(COMPILE_MS);
     return { code, text: process.text("stdout") + process.text("stderr") };
   };
+  return { copy, compile };
+}
+
+processes.test("a build for Windows ends in .exe", async (harness) => {
+  const { copy, compile } = copiedSources(harness, DENO_FOR_WINDOWS);
+  const made = await compile([], "--target", WINDOWS);
+  assertEquals(made.code, 0, made.text);
+  const program = join(copy, "dist", `trilog-${WINDOWS}.exe`);
+  assertEquals(Deno.readTextFileSync(program), "a Windows program\n");
+});
+
+processes.test("where deno's compiler fails a file is made that unpacks itself", async (harness) => {
+  const { copy, compile } = copiedSources(harness, DENO);
   const made = await compile();
   assertEquals(made.code, 0, made.text);
   assertMatch(made.text, /self-extracting .*the compiler has no base/);
@@ -36,7 +59,11 @@ processes.test("where deno's compiler fails a file is made that unpacks itself",
   assertEquals(started.code, 0, started.stderr);
   assertMatch(started.stdout, /^trilog \d/);
 
-  const asked = await compile("DENORT_BIN=/nowhere");
+  const asked = await compile(["DENORT_BIN=/nowhere"]);
   assertEquals(asked.code, 1);
   assertStringIncludes(asked.text, "Cannot compile trilog with DENORT_BIN=/nowhere: see above");
+
+  const forWindows = await compile([], "--target", WINDOWS);
+  assertEquals(forWindows.code, 1);
+  assertStringIncludes(forWindows.text, "name a downloaded denort.exe in DENORT_BIN");
 });
