@@ -1,7 +1,7 @@
 # Three servers in Kubernetes:
 #   kubectl create secret generic trilog --from-file=token
 #   kubectl apply -f deploy/statefulset.yaml
-# Clients use trilog-0.trilog:9001,trilog-1.trilog:9001,trilog-2.trilog:9001.
+# Clients in any namespace use trilog-0.trilog.NAMESPACE.svc:9001, and likewise trilog-1 and trilog-2.
 apiVersion: v1
 kind: Service
 metadata:
@@ -15,6 +15,17 @@ spec:
   ports:
     - port: 9001
 ---
+# Two of the three servers are a majority, so node maintenance may evict only one at a time.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: trilog
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app: trilog
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -23,6 +34,8 @@ spec:
   serviceName: trilog
   replicas: 3
   podManagementPolicy: Parallel
+  # A restarted server gets this long to catch up before a rolling update stops the next one.
+  minReadySeconds: 30
   selector:
     matchLabels:
       app: trilog
@@ -31,23 +44,38 @@ spec:
       labels:
         app: trilog
     spec:
+      # Each server needs a node of its own. Remove this rule for a trial on fewer than three nodes.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app: trilog
       securityContext:
         runAsUser: 1000
         runAsGroup: 1000
         fsGroup: 1000
       containers:
         - name: trilog
+          # Load this image into the nodes, or replace the name by that in your registry.
           image: trilog
+          # Without a tag the default is Always, which would ignore an image that the node has.
+          imagePullPolicy: IfNotPresent
           env:
             - name: POD
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
           args:
             - server
             - --listen=0.0.0.0:9001
-            - --advertise=$(POD).trilog:9001
-            - --join=trilog-0.trilog:9001,trilog-1.trilog:9001,trilog-2.trilog:9001
+            - --advertise=$(POD).trilog.$(NAMESPACE).svc:9001
+            - --join=trilog-0.trilog.$(NAMESPACE).svc:9001,trilog-1.trilog.$(NAMESPACE).svc:9001,trilog-2.trilog.$(NAMESPACE).svc:9001
             - --data=/var/lib/trilog/data
             - --token-file=/etc/trilog/token
             # The pod's group may read the secret.

@@ -5,11 +5,20 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
-import { assertFails, type Harness, type Running, skippedIf } from "../e2e/harness.ts";
+import {
+  assertFails,
+  eventually,
+  type Harness,
+  ROOT,
+  type Running,
+  skippedIf,
+} from "../e2e/harness.ts";
 import { findProgram } from "../programs.ts";
 
 const unshare = findProgram("unshare (as root)", ["unshare"], ["-m", "-p", "-f", "true"]);
 const inContainer = skippedIf(unshare === null);
+const tini = findProgram("tini");
+const withInit = skippedIf(unshare === null || tini === null);
 const USER = 1_234;
 
 /** Makes the root that $1 names as a container's; runs the words after it there, as process 1. */
@@ -67,6 +76,34 @@ inContainer.test("any user runs the container on a read-only root, and SIGTERM e
   assertEquals(await client.status(), 143, client.text("stderr"));
   signalChild(server, "SIGTERM");
   assertEquals(await server.status(), 0, server.text("stderr"));
+});
+
+withInit.test("the image's entry point reaps the orphans of jobs, and passes SIGTERM on", async (harness) => {
+  const image = Deno.readTextFileSync(join(ROOT, "deploy", "Containerfile"));
+  const entryPoint: string[] = JSON.parse(/^ENTRYPOINT (.*)$/m.exec(image)![1]);
+  const server = harness.start(
+    "server",
+    "--listen",
+    "127.0.0.1:0",
+    "--data",
+    harness.temporaryDirectory(),
+  );
+  const { text } = await server.line("stderr", /^listening on /);
+  const bootstrap = ["--bootstrap", text.slice("listening on ".length)];
+  await eventually("a topic", () => harness.done(["topic", "create", "jobs", ...bootstrap]));
+  await harness.done(["produce", "jobs", ...bootstrap], "one\n");
+  // The job leaves an orphan, and waits until that has been reaped. A zombie would stay in /proc.
+  const job = "orphan=$(sleep 0.1 >/dev/null & echo $!); " +
+    "while [ -e /proc/$orphan ]; do sleep 0.1; done; echo reaped";
+  const worker = harness.startCommand(
+    unshare!,
+    ...["-p", "-f", "--mount-proc", "--kill-child"],
+    ...entryPoint.map((word) => word === "trilog" ? harness.binary : word),
+    ...["work", "jobs", "--group", "g", ...bootstrap, "--", "sh", "-c", job],
+  );
+  await worker.line("stdout", /^reaped$/);
+  signalChild(worker, "SIGTERM");
+  assertEquals(await worker.status(), 143, worker.text("stderr"));
 });
 
 inContainer.test("where programs may not run nothing is unpacked, and another directory is taken", async (harness) => {

@@ -16,6 +16,9 @@ const curl = findProgram("curl");
 const YAML = join(import.meta.dirname!, "../../deploy/statefulset.yaml");
 const PODS = [0, 1, 2];
 const ADDRESSES = 4;
+const NAMESPACE = "queues";
+/** Only names with the namespace resolve, as for a client in another namespace. */
+const SERVICE = `trilog.${NAMESPACE}.svc`;
 const withNamespaces = skippedIf([unshare, nsenter, ip, curl].includes(null));
 
 /** Names come from the file $1 alone. */
@@ -58,7 +61,10 @@ class Pods {
     this.addresses.set(pod, `10.9.0.${host}`);
     const args = [...Deno.readTextFileSync(YAML).matchAll(/^ +- (server|--.*)$/gm)]
       .map(([, word]) =>
-        word.replace("$(POD)", `trilog-${pod}`).replace("0.0.0.0", this.addresses.get(pod)!)
+        word.replace("$(POD)", `trilog-${pod}`).replaceAll("$(NAMESPACE)", NAMESPACE).replace(
+          "0.0.0.0",
+          this.addresses.get(pod)!,
+        )
           .replace("/var/lib/trilog", join(this.directory, String(pod)))
           .replace("/etc/trilog", this.directory)
       );
@@ -67,12 +73,14 @@ class Pods {
 
   /** What a headless service does some time after the pods have started. */
   resolve(): void {
-    const lines = [...this.addresses].map(([pod, address]) => `${address} trilog-${pod}.trilog\n`);
+    const lines = [...this.addresses].map(([pod, address]) =>
+      `${address} trilog-${pod}.${SERVICE}\n`
+    );
     Deno.writeTextFileSync(this.hosts, lines.join(""));
   }
 
   async client(words: readonly string[], input = ""): Promise<string> {
-    const bootstrap = PODS.map((pod) => `trilog-${pod}.trilog:9001`).join(",");
+    const bootstrap = PODS.map((pod) => `trilog-${pod}.${SERVICE}:9001`).join(",");
     const access = ["--bootstrap", bootstrap, "--token-file", join(this.directory, "own")];
     const process = this.run(this.harness.binary, ...words, ...access);
     await process.write(input);
