@@ -1,5 +1,6 @@
 /** `trilog cluster`: the state of a queue cluster, moves of its partitions, and its upkeep. */
 
+import { printAddressHints } from "../lib/tools/admin/address_hints.ts";
 import { drainBroker, rebalanceBrokers, removeBroker } from "../lib/tools/admin/brokers.ts";
 import { showLevel } from "../lib/tools/admin/level.ts";
 import { admitManager, dismissManager, exchangeManager } from "../lib/tools/admin/managers.ts";
@@ -25,7 +26,10 @@ const status = managersCommand({
     watch: { type: "boolean", help: "show it again and again, until Ctrl-C" },
     every: { type: "duration", default: "1s", help: "time between two looks of --watch" },
   },
-  run: showStatus,
+  run: (context, ask, caller) =>
+    showStatus(context, ask, caller).then((status) =>
+      printAddressHints(context, caller).then(() => status)
+    ),
 });
 
 const move = managersCommand({

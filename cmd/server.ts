@@ -13,6 +13,7 @@ export const command = defineCommand({
     "trilog server",
     "trilog server --listen 10.0.0.1:9001 --token-file T",
     "trilog server --listen 10.0.0.2:9001 --token-file T --join 10.0.0.1:9001",
+    "trilog server --listen 0.0.0.0:9001 --token-file T --public localhost:19001",
   ],
   interruption: "server",
   flags: serverCommandFlags,

@@ -29,6 +29,7 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
   mux.register(
     new KafkaGateway({
       ...options,
+      addresses: () => ({ address: broker.address, publicAddress: options.publicAddress }),
       managers: broker.queue.managers,
       // What is stored here proves a level, also while no manager answers.
       level: () => Math.max(broker.level, directory.level),

@@ -40,7 +40,7 @@ export class ClusterApi {
 
   constructor(options: ClusterApiOptions) {
     const { process, managers } = options;
-    const { name, token, clock, random, newIdentity, sockets } = process.options;
+    const { name, token, clock, random, newIdentity } = process.options;
     this.client = Client.unconnected({
       bootstrap: managers,
       credential: tokenCredential(token),
@@ -48,7 +48,7 @@ export class ClusterApi {
       clock,
       random,
       newRequestId: newIdentity,
-      ...(sockets && { sockets }),
+      sockets: process.sockets,
     });
     this.api = newApi(this.client, options, name);
   }

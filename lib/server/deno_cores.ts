@@ -40,6 +40,9 @@ export interface CoresOptions {
   /** Where it listens, and what others dial. */
   readonly listen: string;
   readonly advertise: string;
+  /** Its `--public` and `--public-listen`. */
+  readonly publicAddress?: string | undefined;
+  readonly publicListen?: string | undefined;
   /** Further words for the brokers' command lines. */
   readonly words: readonly string[];
   readonly managers: Managers;
@@ -71,9 +74,7 @@ export class Cores {
       void this.run(number);
       if (exists(this.markOf(number))) void this.untilDone(number, () => this.isInUse(number));
     }
-    const stored = [...Deno.readDirSync(data)].map(({ name }) => /^broker-(\d+)$/.exec(name)?.[1])
-      .filter((number) => number !== undefined).map(Number);
-    for (const number of stored.filter((number) => number > count)) {
+    for (const number of storedCores(data).filter((number) => number > count)) {
       Deno.writeTextFileSync(this.markOf(number), "");
       void this.untilDone(number, () => this.hasLeft(number));
     }
@@ -104,13 +105,17 @@ export class Cores {
   }
 
   private specOf(number: number): ChildSpec {
-    const { name, listen, advertise, words } = this.options;
+    const { name, listen, advertise, publicAddress, publicListen, words } = this.options;
+    const siblings = [...coreAddresses(this.options)].map((pair) => pair.join("="));
     const id = this.nameOf(number);
     const flags = {
       id,
       server: name,
       listen: addressOf(listen, number),
       advertise: addressOf(advertise, number),
+      ...publicAddress && { public: addressOf(publicAddress, number) },
+      ...publicListen && { "public-listen": addressOf(publicListen, number) },
+      siblings: siblings.join(","),
       managers: advertise,
       data: this.directoryOf(number),
     };
@@ -209,6 +214,23 @@ export class Cores {
       broker: this.nameOf(number),
     });
   }
+}
+
+/** Where each process of a server listens, by its advertised address; also those being emptied. */
+export function coreAddresses(
+  { count, data, listen, advertise }: Pick<CoresOptions, "count" | "data" | "listen" | "advertise">,
+): Map<string, string> {
+  const numbers = [...Array.from({ length: count }, (_, at) => at + 1), ...storedCores(data)];
+  return new Map(
+    numbers.map((number) => [addressOf(advertise, number), addressOf(listen, number)]),
+  );
+}
+
+/** The numbers of the cores that have a directory. */
+function storedCores(data: string): number[] {
+  if (!exists(data)) return [];
+  return [...Deno.readDirSync(data)].map(({ name }) => /^broker-(\d+)$/.exec(name)?.[1])
+    .filter((number) => number !== undefined).map(Number);
 }
 
 /** Port 0 picks one for each. */

@@ -9,6 +9,7 @@ import { toTrilogError, TrilogError } from "../base/errors.ts";
 import { type Histogram, mergeFamilies, type MetricFamily, summed } from "../base/metrics.ts";
 import { every } from "../base/periodic.ts";
 import type { ProcessOptions } from "../consensus/multiraft/process.ts";
+import { isWildcard } from "../consensus/net/address.ts";
 import type { Call, RpcServer } from "../consensus/net/rpc.ts";
 import { HELLO_METHOD } from "../consensus/node/bootstrap.ts";
 import type { Node, NodeOptions } from "../consensus/node/node.ts";
@@ -22,6 +23,7 @@ import { metricsMethod } from "../queue/protocol/mod.ts";
 import { type KafkaSettings, startBroker } from "./broker.ts";
 import type { ClusterApiOptions } from "./cluster_api.ts";
 import { type ManagerSettings, startManager } from "./manager.ts";
+import { keepAlone, requireAlone } from "./wildcard_server.ts";
 
 interface ServedDisk {
   readonly disk: Disk;
@@ -42,6 +44,7 @@ export interface ServerOptions extends Omit<ProcessOptions, "disk" | "syncTimes"
   readonly managerSizes?: Pick<NodeOptions, "segmentBytes">;
   readonly broker:
     & Pick<BrokerOptions, "rack" | "segmentBytes" | "journalBytes" | "retentionEveryMs">
+    & Pick<BrokerOptions, "publicAddress">
     & KafkaSettings;
   /** Has the port serve HTTP. The runtime reads requests on the real clock, the simulator on its own. */
   readonly openHttp: (host: HttpHost) => { stop(): Promise<void> };
@@ -75,6 +78,10 @@ export function startServer(options: ServerOptions): StartedServer {
   const managers = [process.address];
   let broker: Broker;
   try {
+    if (isWildcard(process.address)) {
+      requireAlone(node, options.name);
+      keepAlone(node, options.name);
+    }
     const started = { ...common, ...brokerSettings, ...disks.broker };
     broker = startBroker({ ...started, neighbour: process, access, managers });
   } catch (thrown) {

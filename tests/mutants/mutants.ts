@@ -1,5 +1,6 @@
 /** All mutants. */
 
+import { addressMutants } from "./addresses.ts";
 import { joinMutants } from "./joins.ts";
 import { journalMutants } from "./journal.ts";
 import type { Mutant } from "./mutant.ts";
@@ -14,5 +15,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...journalMutants,
   ...replicaMutants,
   ...joinMutants,
+  ...addressMutants,
   ...queueMutants,
 ];

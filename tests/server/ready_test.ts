@@ -11,6 +11,7 @@ import { startServer } from "../../lib/server/server.ts";
 import { eventually, serverOptions } from "../real_time.ts";
 import { temporaryDirectory } from "../surroundings.ts";
 
+const OUTER = "outer.invalid:19001";
 const HTTP = { isShared: true, tls: null, hostNames: [], operations: false, maxConnections: 8 };
 
 Deno.test("a server is ready when its broker is registered, and then takes a first request", async () => {
@@ -19,10 +20,15 @@ Deno.test("a server is ready when its broker is registered, and then takes a fir
     .map((part) => ({ disk: new DenoDisk(join(root, part)), syncTimes: new Histogram() }));
   // The only manager needs no connection for its quorum; the broker needs one to register.
   const dials = Promise.withResolvers<void>();
-  const connect = (address: string) => dials.promise.then(() => tcpSockets.connect(address));
+  const connect = (address: string) =>
+    address === OUTER
+      ? Promise.reject(new Error("no route"))
+      : dials.promise.then(() => tcpSockets.connect(address));
   const { address, stop } = startServer({
     ...serverOptions("s1"),
     listen: "127.0.0.1:0",
+    // The outer side of a port mapping, which the server cannot reach itself.
+    advertise: OUTER,
     token: "",
     sockets: { ...tcpSockets, connect },
     onFatal: () => {},

@@ -15,10 +15,12 @@ import { type HandshakePolicy, judgeByRecord, type RemoteIdentity } from "../net
 import { type ClusterKeys, clusterKeys } from "../net/keys.ts";
 import { LoginAttempts } from "../net/login_attempts.ts";
 import { Mux, type Resident } from "../net/mux.ts";
+import { bypassingOwnAddresses } from "../net/own_addresses.ts";
 import { TcpPeers } from "../net/peers.ts";
 import { RpcServer } from "../net/rpc.ts";
 import { RpcClient } from "../net/rpc_client.ts";
 import type { Sockets } from "../net/socket.ts";
+import { tcpSockets } from "../net/tcp.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
 import {
@@ -40,6 +42,12 @@ export interface ProcessOptions extends Pick<HostOptions, Surroundings | Hooks> 
   readonly listen: string;
   /** Address under which others dial this process; the bound one by default. */
   readonly advertise?: string | undefined;
+  /** A second `host:port` to bind, for clients from outside a port mapping. */
+  readonly publicListen?: string | undefined;
+  /** The default gateways of its network: clients that connect from one are outside it. */
+  readonly gateways?: () => readonly string[];
+  /** Where the other processes of the same server listen, by their advertised addresses. */
+  readonly siblings?: ReadonlyMap<string, string> | undefined;
   /** Secret that the cluster's servers share, and that its keys are made of. */
   readonly token: string;
   /** Whether clients without a credential are admitted; by default where the token is empty. */
@@ -86,6 +94,8 @@ export class ServerProcess {
   readonly directory: DataDirectory;
   readonly rpc: RpcServer;
   readonly caller: RpcClient;
+  /** The network, in which this server's advertised addresses lead to its own listeners. */
+  readonly sockets: Sockets;
   readonly peers: TcpPeers;
   readonly mux: Mux;
   readonly host: Host;
@@ -107,7 +117,11 @@ export class ServerProcess {
    * what `openDataDirectory` throws.
    */
   constructor(readonly options: ProcessOptions, role: string) {
-    const { clock, random, logger, disk, sockets } = options;
+    const { clock, random, logger, disk } = options;
+    const sockets = this.sockets = bypassingOwnAddresses(
+      options.sockets ?? tcpSockets,
+      (address) => address === this.address ? this.bound : options.siblings?.get(address),
+    );
     this.maxLevel = options.maxLevel ?? HIGHEST_LEVEL;
     this.directory = openDataDirectory(disk, openingOf(options, role));
     this.directory.onFailed = (error) => options.onFatal(error);
@@ -143,9 +157,16 @@ export class ServerProcess {
       rpc,
       peers,
       maxConnections,
+      advertised: () => this.address,
+      gateways: options.gateways,
     });
-    const { newHost = (options) => new Host(options) } = options;
-    this.host = newHost({
+    this.host = this.newHost();
+  }
+
+  private newHost(): Host {
+    const { options } = this;
+    const { clock, random, logger, newHost = (options) => new Host(options) } = options;
+    return newHost({
       self: this.directory.replicaId,
       clock,
       random,
@@ -175,9 +196,11 @@ export class ServerProcess {
 
   /** Binds the port, or joins the neighbour's, and serves; returns the address really bound. */
   listen(): string {
-    const { listen, advertise, neighbour } = this.options;
-    if (neighbour === undefined) this.bound = this.mux.listen(listen);
-    else {
+    const { listen, publicListen, advertise, neighbour } = this.options;
+    if (neighbour === undefined) {
+      this.bound = this.mux.listen(listen);
+      if (publicListen !== undefined) this.mux.listenPublicly(publicListen);
+    } else {
       this.mux.share(this.resident);
       neighbour.rpc.neighbour = this.rpc;
       this.bound = neighbour.bound;

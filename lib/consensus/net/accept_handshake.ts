@@ -9,6 +9,7 @@
 
 import { errorToWire, type TrilogError } from "../../base/errors.ts";
 import { utf8 } from "../../base/bytes.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
 import { pack, type Packable } from "../../base/msgpack.ts";
 import { isPresent, type Principal, type Verifier } from "./credentials.ts";
@@ -29,6 +30,8 @@ import {
   readSigned,
   type RemoteIdentity,
   signedMessage,
+  type StatedAddresses,
+  statedAddressesCodec,
 } from "./handshake.ts";
 import { type Admission, clusterKeys, hmac } from "./keys.ts";
 import { equalInConstantTime, inventedChallenge, isClientProof, serverSignature } from "./scram.ts";
@@ -83,7 +86,7 @@ export class AcceptHandshake {
   }
 
   /** The last frame: admits the other side, or refuses it. */
-  answer(refusal: TrilogError | null): Packable {
+  answer(refusal: TrilogError | null, addresses?: () => StatedAddresses): Packable {
     const error = refusal === null ? null : errorToWire(refusal);
     const { clusterId, replicaId, name, startCounter } = this.policy.local();
     if (this.isFirst) {
@@ -93,7 +96,10 @@ export class AcceptHandshake {
       return [MAGIC, FIRST_VERSION, error, ...identity];
     }
     if (this.claim === null) return [MAGIC, PROTOCOL_VERSION, error, "", null, 0];
-    const signed = pack([error, clusterId, replicaId, name, startCounter]);
+    // Clients of earlier releases refuse an answer with more fields.
+    const readsAddresses = this.claim.role === "client" && this.claim.level >= THIRD_LEVEL;
+    const stated = readsAddresses && addresses ? [statedAddressesCodec.encode(addresses())] : [];
+    const signed = pack([error, clusterId, replicaId, name, startCounter, ...stated]);
     if (this.signer !== null) {
       return [signed, this.signer(signedMessage("answer", [...this.said, signed]))];
     }

@@ -25,3 +25,21 @@ export function formatAddress(address: Address): string {
   const host = address.hostname.includes(":") ? `[${address.hostname}]` : address.hostname;
   return `${host}:${address.port}`;
 }
+
+/** Whether a server that listens on this host listens on all addresses of its machine. */
+export function isWildcardHost(hostname: string): boolean {
+  return hostname === "0.0.0.0" || hostname === "::";
+}
+
+export function isWildcard(address: string): boolean {
+  return address.startsWith("0.0.0.0:") || address.startsWith("[::]:");
+}
+
+export function isLoopbackHost(hostname: string): boolean {
+  return hostname === "localhost" || hostname === "::1" || /^127\.\d+\.\d+\.\d+$/.test(hostname);
+}
+
+/** `address` with another host, and the same port. */
+export function withHost(address: string, hostname: string): string {
+  return formatAddress({ hostname, port: parseAddress(address).port });
+}

@@ -93,7 +93,7 @@ export class DialHandshake {
   private async judge(payload: Uint8Array): Promise<Answer> {
     const { signed, proof } = handshake.readSigned(payload);
     const [error, clusterId, replicaId, name, startCounter, ...rest] = handshake.readFields(signed);
-    if (rest.length > 0) throw handshake.badHandshake("a field is wrong");
+    const stated = readAddresses(rest);
     const message = handshake.signedMessage("answer", [...this.said, signed]);
     const proven = proof !== null && this.check(message, proof);
     if (!proven && error !== null) return this.refusedUnproven(error);
@@ -104,7 +104,7 @@ export class DialHandshake {
       return this.refused("unauthorized", "it gives no valid proof of the token or password");
     }
     const fields = { clusterId, replicaId, name, startCounter, level: this.level };
-    const identity = handshake.readIdentity(fields, "peer", { kind: "peer" });
+    const identity = { ...handshake.readIdentity(fields, "peer", { kind: "peer" }), ...stated };
     if (error !== null) {
       const refusal = errorFromWire(handshake.readWireError(error));
       return { identity, refusal, refusedByPeer: true };
@@ -135,6 +135,18 @@ export class DialHandshake {
       return toTrilogError(thrown);
     }
   }
+}
+
+/** The optional last field of the answer; throws `bad_handshake`. */
+function readAddresses(rest: readonly Packable[]): Pick<handshake.RemoteIdentity, "addresses"> {
+  if (rest.length === 0) return {};
+  try {
+    const addresses = handshake.statedAddressesCodec.decode(rest[0], "addresses");
+    if (rest.length === 1) return { addresses };
+  } catch {
+    // It is refused below, as a field too many is.
+  }
+  throw handshake.badHandshake("a field is wrong");
 }
 
 /** Refusals that need no proof: each means only that this connection failed. */

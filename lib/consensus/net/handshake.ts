@@ -6,9 +6,11 @@
  *     challenge  ["trilog", 4, error|null, nonce, salt|null, rounds]
  *     proof      [signed, proof|null]; signed: [clusterId|null, replicaId|null, startCounter, to|null]
  *     answer     [signed, proof|null]; signed: [error|null, clusterId|null, replicaId, name, startCounter]
+ *                for a client of level 3 or higher, `signed` ends with [advertised, kafka|null, isOutside]
  *     error      [code, message, retryable, leader|null]
  */
 
+import { type Codec, flag, nullable, record, token } from "../../base/codec.ts";
 import { type ErrorCode, TrilogError, type WireError } from "../../base/errors.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL, type Levelled } from "../../base/levels.ts";
@@ -43,7 +45,25 @@ export interface RemoteIdentity extends LocalIdentity, Levelled {
   readonly principal: Principal;
   /** A client that knows only the forms of the first release. */
   readonly isOfFirstRelease?: true;
+  /** What a server tells a client; servers of earlier releases tell nothing. */
+  readonly addresses?: StatedAddresses;
 }
+
+/** What a server tells a client of its addresses. */
+export interface StatedAddresses {
+  /** The address by which metadata and redirects name this server. */
+  readonly advertised: string;
+  /** What it would announce to a Kafka client on this connection; null where it serves none. */
+  readonly kafka: string | null;
+  /** It takes the connection for one from outside its network. */
+  readonly isOutside: boolean;
+}
+
+export const statedAddressesCodec: Codec<StatedAddresses> = record({
+  advertised: token,
+  kafka: nullable(token),
+  isOutside: flag,
+});
 
 /** What a process says of itself and proves, and which peers it talks to. */
 export interface HandshakePolicy {

@@ -14,11 +14,17 @@ import { PacedLog } from "../../base/paced_log.ts";
 import type { ReplicaId } from "../raft/types.ts";
 import { AcceptHandshake } from "./accept_handshake.ts";
 import { asFrame, asText, Channel, checkFrame, farewellFrame, malformedFrame } from "./channels.ts";
+import { type Arrival, type ClientOrigin, originOf } from "./client_origin.ts";
 import { type Client, Clients, endReason } from "./clients.ts";
 import { Connection, type FrameSink } from "./connection.ts";
 import type { NetCounters } from "./counters.ts";
 import { ProvenLogin } from "./credentials.ts";
-import { badHandshake, type HandshakePolicy, type RemoteIdentity } from "./handshake.ts";
+import {
+  badHandshake,
+  type HandshakePolicy,
+  type RemoteIdentity,
+  type StatedAddresses,
+} from "./handshake.ts";
 import { type Admission, clientTokenOf } from "./keys.ts";
 import { networkAt } from "./login_attempts.ts";
 import {
@@ -49,6 +55,10 @@ export interface MuxOptions extends Resident {
   readonly sockets?: Sockets | undefined;
   /** Largest number of open connections; `limits.connections` by default. */
   readonly maxConnections?: number;
+  /** The address that the process advertises, which clients are told in the handshake. */
+  readonly advertised?: () => string;
+  /** See `Arrival`; there are none by default. */
+  readonly gateways?: Arrival["gateways"] | undefined;
 }
 
 /** Pause after the system refused to accept a connection (no file descriptors left). */
@@ -63,7 +73,9 @@ const PAUSE_READING_BYTES = limits.connectionQueueBytes / 4;
 const MOST_LINGERING_BYTES = 64 * 1024;
 
 export class Mux {
-  private listener: Listener | null = null;
+  private readonly listeners: Listener[] = [];
+  /** The one that accepts the clients from outside a port mapping. */
+  private publicListener: Listener | null = null;
   private closing = false;
   /** Accepted and not yet admitted, oldest first. */
   private readonly unadmitted = new Set<Connection | ForeignConnection>();
@@ -121,10 +133,21 @@ export class Mux {
 
   /** Binds `host:port` and serves; returns the address really bound. Throws if it is taken. */
   listen(address: string): string {
+    return this.bind(address).address;
+  }
+
+  /** The same for a second port, whose clients are outside a port mapping. It serves the same. */
+  listenPublicly(address: string): string {
+    this.publicListener = this.bind(address);
+    return this.publicListener.address;
+  }
+
+  private bind(address: string): Listener {
     const { sockets = tcpSockets } = this.options;
-    this.listener = sockets.listen(address);
-    void this.acceptLoop(this.listener);
-    return this.listener.address;
+    const listener = sockets.listen(address);
+    this.listeners.push(listener);
+    void this.acceptLoop(listener);
+    return listener;
   }
 
   /** Connections that have been admitted, for status pages. */
@@ -145,7 +168,7 @@ export class Mux {
    */
   async close(graceMs: number = 0): Promise<void> {
     this.closing = true;
-    this.listener?.close();
+    for (const listener of this.listeners.splice(0)) listener.close();
     const { clock, rpc } = this.options;
     const until = clock.monotonicMs() + graceMs;
     while (rpc.running > 0 && clock.monotonicMs() < until) await sleep(clock, 5);
@@ -159,7 +182,8 @@ export class Mux {
     while (!this.closing) {
       try {
         // Sockets that were closed keep their descriptors until reads that wait on them have ended.
-        if (this.takeIn(await listener.accept()) === "full") await sleep(this.options.clock, 0);
+        const outcome = this.takeIn(await listener.accept(), listener);
+        if (outcome === "full") await sleep(this.options.clock, 0);
       } catch (thrown) {
         if (this.closing) return;
         if (isReset(thrown)) continue;
@@ -171,7 +195,7 @@ export class Mux {
   }
 
   /** When there is no room, the connection that is needed least makes some. */
-  private takeIn(socket: Socket): "full" | "taken" {
+  private takeIn(socket: Socket, listener: Listener): "full" | "taken" {
     const { counters } = this.options;
     this.clients.now += 1;
     const open = this.unadmitted.size + this.admitted.size + this.foreign.size +
@@ -184,13 +208,26 @@ export class Mux {
       return "full";
     }
     counters.connections += 1;
-    this.shakeHands(socket);
+    this.shakeHands(socket, () => this.originOf(socket, listener));
     return isFull ? "full" : "taken";
   }
 
+  private originOf(socket: Socket, listener: Listener): ClientOrigin {
+    const { publicListener, options: { gateways = () => [] } } = this;
+    const onPublicListener = publicListener === null ? null : listener === publicListener;
+    return originOf(socket, { onPublicListener, gateways });
+  }
+
+  private statedAddresses(advertised: string, origin: ClientOrigin): StatedAddresses {
+    const announcing = this.otherProtocols.find((protocol) => protocol.announcedAddress);
+    const kafka = announcing?.announcedAddress?.(origin) ?? null;
+    return { advertised, kafka, isOutside: origin.isOutside };
+  }
+
   /** Reads a new connection until it is admitted, is another protocol's, or takes too long. */
-  private shakeHands(socket: Socket): void {
-    const { clock, counters, admission } = this.options;
+  private shakeHands(socket: Socket, origin: () => ClientOrigin): void {
+    const { clock, counters, admission, advertised } = this.options;
+    const addresses = advertised && (() => this.statedAddresses(advertised(), origin()));
     const residents = [this.options, ...this.guests];
     const [policy, ...others] = residents.map((resident) => resident.policy);
     const handshake = new AcceptHandshake(policy, admission, socket.remote, others);
@@ -204,7 +241,7 @@ export class Mux {
         const addressed = residents.filter(({ policy }) => handshake.addressed.includes(policy));
         this.admit(connection, step.identity, addressed);
         timer.cancel();
-        connection.send(handshake.answer(null));
+        connection.send(handshake.answer(null, addresses));
       },
       farewell: (reason) => handshake.answer(reason),
       closed: (reason) => {
@@ -219,7 +256,7 @@ export class Mux {
         this.admitted.get(connection)?.role === "peer" ? Infinity : this.clients.chunkBytes,
       takeOver: (socket, firstBytes) => {
         timer.cancel();
-        return this.takeOver(connection, socket, firstBytes);
+        return this.takeOver(connection, socket, firstBytes, origin());
       },
       recognised: () => {
         timer.cancel();
@@ -231,14 +268,19 @@ export class Mux {
   }
 
   /** Hands a socket to the handler of its protocol; false where there is none. */
-  private takeOver(connection: Connection, socket: Socket, firstBytes: Uint8Array): boolean {
+  private takeOver(
+    connection: Connection,
+    socket: Socket,
+    firstBytes: Uint8Array,
+    origin: ClientOrigin,
+  ): boolean {
     const protocol = this.otherProtocols.find((protocol) => protocol.accepts(firstBytes));
     if (protocol === undefined) {
       if (isTls(firstBytes)) this.notices.write("refused TLS: there is no --tls-cert", () => ({}));
       return false;
     }
     this.unadmitted.delete(connection);
-    const foreign = new ForeignConnection(socket, firstBytes, this.foreignContext);
+    const foreign = new ForeignConnection(socket, firstBytes, origin, this.foreignContext);
     this.unadmitted.add(foreign);
     void foreign.run(protocol);
     return true;

@@ -13,6 +13,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import { deferred } from "../../base/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
+import type { ClientOrigin } from "./client_origin.ts";
 import type { Client, Clients } from "./clients.ts";
 import type { Principal, UserDirectory } from "./credentials.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
@@ -60,6 +61,7 @@ export interface OtherConnection {
   /** All that was read from the socket so far: at least {@link FIRST_BYTES}, or one letter. */
   readonly firstBytes: Uint8Array;
   readonly access: ClientAccess;
+  readonly origin: ClientOrigin;
   /** Aborted when the socket is closed by this side: also where other clients need its memory. */
   readonly signal: AbortSignal;
   /**
@@ -81,6 +83,8 @@ export interface OtherConnection {
 }
 
 export interface OtherProtocol {
+  /** For a protocol that announces addresses: that of this server, for a client of this origin. */
+  announcedAddress?(origin: ClientOrigin): string;
   /** Whether a connection that begins so is this protocol's. It must decide by these bytes. */
   accepts(firstBytes: Uint8Array): boolean;
   /** Serves until the connection ends; what is thrown or rejected closes it and is logged. */
@@ -117,6 +121,7 @@ export class ForeignConnection implements OtherConnection, Client {
   constructor(
     socket: Socket,
     readonly firstBytes: Uint8Array,
+    readonly origin: ClientOrigin,
     private readonly context: ForeignContext,
   ) {
     this.socket = wrappedSocket(socket, { read: (into) => this.read(socket, into) });

@@ -10,7 +10,7 @@
 import type { Timer } from "../../base/clock.ts";
 import { ClientClosedError, errorFromWire, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { stateOf } from "../../base/failures.ts";
-import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { asCount, Channel, checkFrame, malformedFrame } from "./channels.ts";
@@ -49,12 +49,30 @@ export class RpcClient implements Caller {
 
   call(address: string, method: string, params: Packable, options: CallOptions): Promise<Packable> {
     if (this.closed) return Promise.reject(new ClientClosedError(address));
+    return this.lineTo(address).call(method, params, options);
+  }
+
+  /** Connects without a call; resolves with the server's identity, or rejects as a call would. */
+  connect(address: string): Promise<RemoteIdentity> {
+    if (this.closed) return Promise.reject(new ClientClosedError(address));
+    return this.lineTo(address).connect();
+  }
+
+  /** The server at the other end of the connection to an address; null while there is none. */
+  serverAt(address: string): RemoteIdentity | null {
+    return this.lines.get(address)?.server ?? null;
+  }
+
+  /** A handshake has ended. The calls that waited for it are sent next. */
+  protected connected(_address: string, _server: RemoteIdentity): void {}
+
+  private lineTo(address: string): Line {
     let line = this.lines.get(address);
     if (line === undefined) {
-      line = new Line(address, this.options);
+      line = new Line(address, this.options, (server) => this.connected(address, server));
       this.lines.set(address, line);
     }
-    return line.call(method, params, options);
+    return line;
   }
 
   /** Ends all calls and connections, so that the process may exit. */
@@ -85,8 +103,10 @@ interface Pending {
 /** All calls to one address, and the connection to it while there is one. */
 class Line extends Link {
   private readonly pending = new Map<number, Pending>();
-  /** The level of the server that is connected. */
-  private level = FIRST_LEVEL;
+  /** The server of the present or last connection. */
+  private identity: RemoteIdentity | null = null;
+  /** Settles when the present dial ends; null where nobody waits for that. */
+  private connecting: PromiseWithResolvers<RemoteIdentity> | null = null;
   private lastId = 0;
   /** After the last dial that failed. */
   private pause: { readonly untilMs: number; readonly error: TrilogError } | null = null;
@@ -97,8 +117,25 @@ class Line extends Link {
   /** The sweep came late, and is made a moment later. */
   private postponed = false;
 
-  constructor(private readonly address: string, options: LinkOptions) {
+  constructor(
+    private readonly address: string,
+    options: LinkOptions,
+    private readonly onConnected: (server: RemoteIdentity) => void,
+  ) {
     super(options, null, limits.handshakeMs);
+  }
+
+  get server(): RemoteIdentity | null {
+    return this.connection === null ? null : this.identity;
+  }
+
+  connect(): Promise<RemoteIdentity> {
+    if (this.server !== null) return Promise.resolve(this.server);
+    const now = this.options.clock.monotonicMs();
+    if (this.pause !== null && now < this.pause.untilMs) return Promise.reject(this.pause.error);
+    const { promise } = this.connecting ??= Promise.withResolvers();
+    if (this.isDown) this.dial(this.address);
+    return promise;
   }
 
   call(method: string, params: Packable, options: CallOptions): Promise<Packable> {
@@ -139,8 +176,11 @@ class Line extends Link {
 
   protected opened(connection: Connection, identity: RemoteIdentity): void {
     this.pauses.reset();
-    this.level = levelOf(identity);
+    this.identity = identity;
     connection.unref();
+    this.onConnected(identity);
+    this.connecting?.resolve(identity);
+    this.connecting = null;
     for (const call of [...this.pending.values()]) this.transmit(connection, call);
   }
 
@@ -166,6 +206,8 @@ class Line extends Link {
 
   /** Calls fail with `reason`; the outcome of those that begin before position `left` is unknown. */
   private failAll(reason: TrilogError, left = 0): void {
+    this.connecting?.reject(reason);
+    this.connecting = null;
     for (const call of [...this.pending.values()]) {
       const hasLeft = call.position >= 0 && call.position < left;
       this.refuse(call, hasLeft ? this.unknown(call, reason) : reason);
@@ -182,7 +224,7 @@ class Line extends Link {
     const remainingMs = Math.max(1, Math.ceil(call.deadlineAt - this.options.clock.monotonicMs()));
     const position = connection.sentPosition;
     try {
-      call.judge?.(this.level);
+      call.judge?.(levelOf(this.identity!));
       const frame = [Channel.request, call.id, call.method, remainingMs, call.params];
       if (connection.send(frame)) call.position = position;
       else {

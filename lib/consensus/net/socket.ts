@@ -4,6 +4,8 @@
 export interface Socket {
   /** Address of the other side, `host:port`; "" where it is not known. */
   readonly remote: string;
+  /** Address of this side; absent or "" where it is not known. */
+  readonly local?: string | undefined;
   /** The stream is under TLS. */
   readonly encrypted: boolean;
   /** Bytes read into `into`, or null at the end of the stream. */
@@ -21,6 +23,7 @@ export interface Socket {
 export function wrappedSocket(socket: Socket, changes: Partial<Socket>): Socket {
   return {
     remote: socket.remote,
+    local: socket.local,
     encrypted: socket.encrypted,
     read: (into) => socket.read(into),
     write: (bytes) => socket.write(bytes),
@@ -42,9 +45,10 @@ export interface Listener {
 export interface Sockets {
   /**
    * Connects to `host:port`. Rejects with what the system says; see {@link isRefusal}. An attempt at a
-   * machine that does not answer holds a descriptor for minutes, unless `signal` gives it up.
+   * machine that does not answer holds a descriptor for minutes, unless `signal` gives it up. Under
+   * TLS the certificate must name the host of `certifiedAs`, which is `address` by default.
    */
-  connect(address: string, signal?: AbortSignal): Promise<Socket>;
+  connect(address: string, signal?: AbortSignal, certifiedAs?: string): Promise<Socket>;
   /** Binds `host:port`; throws `address_in_use` or `invalid_argument` where that cannot be had. */
   listen(address: string): Listener;
 }

@@ -23,8 +23,9 @@ export async function connectTcp(address: string, signal?: AbortSignal): Promise
 /** The runtime's connections have the methods of a socket. */
 export function systemSocket(connection: Deno.TcpConn | Deno.TlsConn): Socket {
   const remote = formatAddress(connection.remoteAddr as Deno.NetAddr);
+  const local = formatAddress(connection.localAddr as Deno.NetAddr);
   if ("setNoDelay" in connection) connection.setNoDelay(true);
-  return Object.assign(connection, { remote, encrypted: "handshake" in connection });
+  return Object.assign(connection, { remote, local, encrypted: "handshake" in connection });
 }
 
 function listenTcp(address: string): Listener {

@@ -1,13 +1,17 @@
 /** Outgoing TCP connections under Node.js, for programs that use the client library there. */
 
 import { connect, isIP, type Socket as NodeSocket } from "node:net";
-import { connect as connectTls } from "node:tls";
+import { checkServerIdentity, connect as connectTls, type PeerCertificate } from "node:tls";
 import { type Address, formatAddress } from "./address.ts";
 import type { Socket } from "./socket.ts";
 
 interface ConnectNodeOptions {
   /** Under TLS, with these authorities, or the system's where they are null. */
-  readonly tls?: { readonly authorities: readonly string[] | null };
+  readonly tls?: {
+    readonly authorities: readonly string[] | null;
+    /** The host that the certificate must name; the dialled one by default. */
+    readonly hostname?: string;
+  };
   /** Gives the attempt up. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -25,7 +29,14 @@ export function connectNode(
     };
     const ca = tls?.authorities ?? null;
     // Node.js names the server for HTTPS only; one behind a proxy is found by its name.
-    const name = isIP(hostname) === 0 ? { servername: hostname } : {};
+    const certified = tls?.hostname ?? hostname;
+    const name = {
+      ...isIP(certified) === 0 && { servername: certified },
+      ...certified !== hostname && {
+        checkServerIdentity: (_: string, cert: PeerCertificate) =>
+          checkServerIdentity(certified, cert),
+      },
+    };
     const socket: NodeSocket = tls === undefined
       ? connect(options, connected)
       : connectTls({ ...options, ...name, ...(ca === null ? {} : { ca: [...ca] }) }, connected);
@@ -34,19 +45,23 @@ export function connectNode(
   });
 }
 
+/** Both parts are missing where the other side has closed the connection already. */
+function addressOf(hostname: string | undefined, port: number | undefined): string {
+  return hostname === undefined || port === undefined ? "" : formatAddress({ hostname, port });
+}
+
 /** A stream that is read when the reader asks: what it does not ask for waits in the system. */
 export class NodeStream implements Socket {
   readonly remote: string;
+  readonly local: string;
   readonly encrypted: boolean;
   private readonly chunks: AsyncIterator<Uint8Array>;
   /** Received and not read yet. */
   private rest: Uint8Array = new Uint8Array(0);
 
   constructor(private readonly socket: NodeSocket) {
-    const { remoteAddress: hostname, remotePort: port } = socket;
-    // The other side may have closed the connection already.
-    const isKnown = hostname !== undefined && port !== undefined;
-    this.remote = isKnown ? formatAddress({ hostname, port }) : "";
+    this.remote = addressOf(socket.remoteAddress, socket.remotePort);
+    this.local = addressOf(socket.localAddress, socket.localPort);
     this.encrypted = "encrypted" in socket;
     this.chunks = socket[Symbol.asyncIterator]();
     // A failure shows in the read or write that meets it.

@@ -39,18 +39,18 @@ export class TlsSockets implements Sockets {
     this.certificate = options.certificate;
   }
 
-  /** Connects; the name or address that was dialled must be in the other side's certificate. */
-  async connect(address: string, signal?: AbortSignal): Promise<Socket> {
+  /** See {@link Sockets.connect}. */
+  async connect(address: string, signal?: AbortSignal, certifiedAs = address): Promise<Socket> {
     const where = parseAddress(address);
     const { authorities } = this.options;
-    const tls = { authorities };
+    const tls = { authorities, hostname: parseAddress(certifiedAs).hostname };
     if (typeof Deno === "undefined" || this.unanswered >= MOST_UNANSWERED) {
       return await (await import("./tcp_node.ts")).connectNode(where, { tls, signal });
     }
     // Counted from the start: many dials may begin before one of them is connected.
     this.unanswered += 1;
     try {
-      return systemSocket(await shakenHands(where, authorities, signal));
+      return systemSocket(await shakenHands(where, tls, signal));
     } finally {
       this.unanswered -= 1;
     }
@@ -78,14 +78,14 @@ export class TlsSockets implements Sockets {
 /** A connection whose other side has shown a certificate for its name. */
 async function shakenHands(
   where: Address,
-  authorities: readonly string[] | null,
+  { authorities, hostname }: Pick<TlsOptions, "authorities"> & Pick<Address, "hostname">,
   signal?: AbortSignal,
 ): Promise<Deno.TlsConn> {
   const trusted = authorities === null ? {} : { caCerts: [...authorities] };
   const plain = await Deno.connect({ ...where, ...(signal && { signal }) });
   // Under TLS it cannot be set any more; small frames would wait for acknowledgements.
   plain.setNoDelay(true);
-  const secured = Deno.startTls(plain, { hostname: where.hostname, ...trusted });
+  const secured = Deno.startTls(plain, { hostname, ...trusted });
   // It is still open where no certificate can have that name.
   const connection = await secured.finally(() => plain[Symbol.dispose]());
   try {

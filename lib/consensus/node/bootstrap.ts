@@ -99,6 +99,8 @@ export interface BootstrapOptions extends Pick<NodeContext, "clock" | "logger" |
 const RETRY_MS = 100;
 const CALL_MS = 1_000;
 const ANNOUNCE_MS = 500;
+/** Longer than an ordinary election takes. */
+const LOCATE_MS = 2_000;
 /** What keeps a node from its cluster is repeated in the log after this long. */
 const REPEAT_MS = 60_000;
 const MOST_STATES = 64;
@@ -107,6 +109,7 @@ export class Bootstrap {
   /** When each state was written to the log last. */
   private readonly loggedMs = new Map<string, number>();
   private announcedMs = -Infinity;
+  private locateAtMs: number | null = null;
   /** Why the node is not in a cluster, as far as it was seen last. */
   waitingFor = "it asks its peers";
 
@@ -192,6 +195,21 @@ export class Bootstrap {
       if (own === undefined) this.report(message);
       else logger.debug("not recorded yet", { reason: message });
     }
+  }
+
+  /**
+   * A server that stays without a leader asks who answers at the addresses of `--join`. The others may
+   * have moved while its own address is in its log already, so that {@link announce} asks nobody.
+   */
+  locateMembers(hasLeader: boolean): void {
+    const { clock, growth } = this.options;
+    const nowMs = clock.monotonicMs();
+    if (hasLeader) this.locateAtMs = null;
+    if (hasLeader || growth === undefined || nowMs < (this.locateAtMs ??= nowMs + LOCATE_MS)) {
+      return;
+    }
+    this.locateAtMs = null;
+    for (const peer of this.others()) void this.ask(peer);
   }
 
   private request(): JoinRequest {

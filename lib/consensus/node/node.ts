@@ -169,9 +169,12 @@ export class Node {
       stopped: () => this.stopping,
       onMembers: (nodes) => this.noteAddresses(nodes),
       onPeer: (id, address) => {
-        // A member has its addresses from the membership, and each change of the first ends a connection.
-        const isNamed = this.replica?.raft.membership.nodes[id] !== undefined;
-        if (!isNamed && id !== directory.replicaId) this.process.peers.setAddress(id, address);
+        if (id === directory.replicaId) return;
+        // A member keeps the address of the membership first, since a change of that ends its connection.
+        // It may have moved, though, and only a leader can record that: the election needs this address.
+        const isMember = this.replica?.raft.membership.nodes[id] !== undefined;
+        if (isMember) this.process.peers.noteAddress(id, address);
+        else this.process.peers.setAddress(id, address);
       },
       onWaiting: options.onWaiting,
     });
@@ -371,7 +374,8 @@ export class Node {
    */
   private dialAddresses(node: NodeInfo): readonly string[] {
     const configured = this.options.peers.find(({ name }) => name === node.name);
-    if (configured === undefined) return [node.address];
+    // `--join` has no names. A server that is named after its first address may have left it to another.
+    if (configured === undefined || this.options.growth !== undefined) return [node.address];
     const first = this.firstAddresses.get(node.name) ?? node.address;
     this.firstAddresses.set(node.name, first);
     const both = [configured.address, node.address];
@@ -413,6 +417,7 @@ export class Node {
     }
     const join = replica.isLeader ? this.membership.join.bind(this.membership) : undefined;
     void this.bootstrap.announce(replica.raft.membership, join);
+    this.bootstrap.locateMembers(replica.raft.leader !== null);
   }
 
   private fatal(thrown: unknown): void {

@@ -192,6 +192,7 @@ export class Broker {
         rack: options.rack,
         clusterId: directory.cluster,
         server: options.server ?? "",
+        publicAddress: options.publicAddress ?? "",
       }),
       heartbeat: () => this.heartbeat(),
       onRegistered: ({ clusterId }) => directory.becomeMember(clusterId),
@@ -506,6 +507,8 @@ export interface BrokerOptions extends Omit<ProcessOptions, "addressesOf" | "onM
   readonly rack: string;
   /** Name of the server that it is a part of; by default it is one by itself. */
   readonly server?: string;
+  /** Where clients outside a port mapping reach it. */
+  readonly publicAddress?: string | undefined;
   /** A segment of a partition's log is closed at this size. */
   readonly segmentBytes: number;
   /** Largest size of the journal; 0: every log syncs its own file. Default `limits.journalBytes`. */

@@ -6,7 +6,7 @@
 
 import { type Clock, sleep } from "../../base/clock.ts";
 import { toTrilogError, type TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, isNewer, THIRD_LEVEL } from "../../base/levels.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Managers } from "../client/managers.ts";
 import { leadingFirst } from "../client/routing.ts";
@@ -50,6 +50,8 @@ const MANAGERS_EVERY_MS = 1_000;
 
 export class ManagerLink {
   private registered = false;
+  /** The registration lacks the public address, because the cluster's level was too low for it. */
+  private owesPublicAddress = false;
   private intervalMs = 1_000;
   private stopped = false;
   private newsUnderWay = false;
@@ -69,7 +71,8 @@ export class ManagerLink {
     const { clock } = this.options;
     while (!this.stopped) {
       try {
-        if (!this.registered) await this.register();
+        const canPublish = this.owesPublicAddress && this.level >= THIRD_LEVEL;
+        if (!this.registered || canPublish) await this.register();
         const startMs = clock.monotonicMs();
         await this.heartbeat(this.intervalMs);
         this.lastFailure = "";
@@ -104,13 +107,35 @@ export class ManagerLink {
   }
 
   private async register(): Promise<void> {
-    const { managers, registration, onRegistered, logger } = this.options;
-    const answer = await managers.request(registerBrokerMethod, registration(), ROUND_MS);
+    const { onRegistered, logger } = this.options;
+    const answer = await this.requestRegistration();
     if (this.stopped) return;
     this.intervalMs = answer.heartbeatIntervalMs;
     onRegistered(answer);
     this.registered = true;
     logger.info("registered", { cluster: answer.clusterId });
+  }
+
+  /** A cluster below level 3 stores no public address. The broker registers without it until then. */
+  private async requestRegistration(): Promise<RegisterBrokerAnswer> {
+    const { managers, registration, logger } = this.options;
+    const request = registration();
+    try {
+      const answer = await managers.request(registerBrokerMethod, request, ROUND_MS);
+      this.owesPublicAddress = false;
+      return answer;
+    } catch (thrown) {
+      if (request.publicAddress === "" || !isNewer(thrown)) throw thrown;
+    }
+    if (!this.owesPublicAddress) {
+      logger.warn(`other brokers announce this one's --public only from level ${THIRD_LEVEL} on`);
+    }
+    this.owesPublicAddress = true;
+    return await managers.request(
+      registerBrokerMethod,
+      { ...request, publicAddress: "" },
+      ROUND_MS,
+    );
   }
 
   private async heartbeat(maxWaitMs: number): Promise<void> {

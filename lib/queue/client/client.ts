@@ -15,7 +15,8 @@ import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { newCounters } from "../../consensus/net/counters.ts";
 import { clientPolicy } from "../../consensus/net/handshake.ts";
 import { type Credential, tokenCredential, userCredential } from "../../consensus/net/keys.ts";
-import { type Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
+import { MappedRpcClient } from "../../consensus/net/mapped_client.ts";
+import type { Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { TlsSockets } from "../../consensus/net/tls.ts";
 import type { PartitionPin, PartitionRequest, RequestBounds } from "./access.ts";
@@ -33,6 +34,7 @@ import { PartitionReader, type ReaderOptions } from "./partition_reader.ts";
 import { askMethod, judgeFor } from "../protocol/calls.ts";
 import { type ClusterMetadata, HOMES_TOPIC, type TopicMetadata } from "../protocol/mod.ts";
 import type { Method } from "../protocol/method.ts";
+import { publicAddressOf } from "./public_addresses.ts";
 import { PartitionReads } from "./partition_reads.ts";
 import { noSuchPartition, type Route, ROUTE_PAUSE_MS, Routing } from "./routing.ts";
 import type { Transaction } from "./transaction.ts";
@@ -138,7 +140,9 @@ export class Client {
     const { name = "client" } = options;
     // Partitions of another cluster may have the ids of this one's, and be those of other topics.
     const clusterId = () => this.routing.clusterId;
-    return new RpcClient({
+    return new MappedRpcClient({
+      bootstrap: options.bootstrap,
+      publicAddressOf,
       policy: clientPolicy(name, credentialOf(options), this.newRequestId, clusterId),
       clock: this.clock,
       random: this.random,

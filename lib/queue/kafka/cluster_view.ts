@@ -8,6 +8,7 @@ import { Chores } from "../../base/chores.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
+import { announcedAddress, type ClientOrigin } from "../../consensus/net/client_origin.ts";
 import {
   type BrokerMetadata,
   type ClusterMetadata,
@@ -127,8 +128,10 @@ export class ClusterView implements TopicIds {
   }
 
   /** This broker, and all that live. Rejects where they are not known. */
-  async coordinators(): Promise<{ self: KafkaNode; alive: (KafkaNode & LivingNode)[] }> {
-    const nodes = this.nodes(await this.read([]));
+  async coordinators(
+    origin?: ClientOrigin,
+  ): Promise<{ self: KafkaNode; alive: (KafkaNode & LivingNode)[] }> {
+    const nodes = this.nodes(await this.read([]), origin);
     const self = nodes.find(({ nodeId }) => nodeId === this.ownNumber);
     if (self === undefined) {
       throw new TrilogError("unavailable", "Cannot name the coordinator: it is not registered yet");
@@ -140,9 +143,14 @@ export class ClusterView implements TopicIds {
     return { self, alive };
   }
 
-  nodes({ brokers }: ClusterMetadata): KafkaNode[] {
-    return brokers.map(({ id, address, rack, alive, replicaId }) => {
-      const { hostname: host, port } = parseAddress(address);
+  /** All brokers. A response that contains their addresses needs the `origin` of its client. */
+  nodes({ brokers }: ClusterMetadata, origin?: ClientOrigin): KafkaNode[] {
+    return brokers.map((broker) => {
+      const { id, address, rack, alive, replicaId } = broker;
+      // Below level 3 the managers store no public address, but this broker knows its own.
+      const { publicAddress } = id === this.host.name ? this.host.addresses() : broker;
+      const announced = origin ? announcedAddress({ address, publicAddress }, origin) : address;
+      const { hostname: host, port } = parseAddress(announced);
       const nodeId = this.numbers.get(id)!;
       return { nodeId, host, port, rack: rack === "" ? null : rack, alive, replicaId };
     });

@@ -115,7 +115,7 @@ function describeHandler(
     if (resourceType === ResourceType.broker) {
       // "" are the defaults of all brokers that can be changed while they run: there are none.
       if (resourceName === "") return [];
-      const nodes = view.nodes(await view.read([]));
+      const nodes = view.nodes(await view.read([]), context.peer.origin);
       const node = nodes.find(({ nodeId }) => `${nodeId}` === resourceName);
       if (node !== undefined) return describeBroker(node, host.makesTopics);
       const message = `Cannot describe broker ${resourceName}: there is none of that number`;

@@ -7,6 +7,7 @@ import { releaseBuffer } from "../../base/buffer_pool.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
+import type { ClientOrigin } from "../../consensus/net/client_origin.ts";
 import type { ManagerRequests } from "../access/delegation.ts";
 import type { AnyApi } from "./api.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
@@ -31,6 +32,8 @@ const openApis: readonly ApiName[] = ["ApiVersions", "SaslHandshake", "SaslAuthe
 export interface KafkaPeer {
   /** The client's address, without its port. */
   readonly host: string;
+  /** Decides which addresses of the brokers the client is told. */
+  readonly origin: ClientOrigin;
   /** Aborted when the connection ends: nothing needs to be awaited for it then. */
   readonly signal: AbortSignal;
   readonly login: Login;

@@ -5,6 +5,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL } from "../../base/levels.ts";
 import { within } from "../../base/retry.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
+import { announcedAddress, type ClientOrigin } from "../../consensus/net/client_origin.ts";
 import { LEAST_ITERATIONS, type UserVerifiers } from "../../consensus/net/credentials.ts";
 import { hmac } from "../../consensus/net/keys.ts";
 import type { OtherConnection, OtherProtocol } from "../../consensus/net/other_protocols.ts";
@@ -69,7 +70,7 @@ export class KafkaGateway implements OtherProtocol {
     const configs = new TopicConfigs(host);
     const secret = utf8(host.newRequestId());
     this.saltOf = (name) => hmac(secret, utf8(name));
-    const groupsHost = { ...host, nodes: () => view.coordinators(), topicIds: view };
+    const groupsHost = { ...host, nodes: view.coordinators.bind(view), topicIds: view };
     const metadata = metadataHandler(host, view, configs);
     this.dispatcher = new Dispatcher(
       {
@@ -98,6 +99,10 @@ export class KafkaGateway implements OtherProtocol {
   private verifiersOf(token: string): UserVerifiers {
     const newSalt = () => this.saltOf(TOKEN_USER).slice(0, SALT_BYTES);
     return this.tokenVerifiers ??= verifiersOf(token, newSalt, LEAST_ITERATIONS);
+  }
+
+  announcedAddress(origin: ClientOrigin): string {
+    return announcedAddress(this.host.addresses(), origin);
   }
 
   /** After the length comes the key of an api, an int16 below 256. */
@@ -136,6 +141,7 @@ export class KafkaGateway implements OtherProtocol {
     };
     const peer: KafkaPeer = {
       host,
+      origin: connection.origin,
       signal,
       login,
       order: new ProduceOrder(clock, signal),

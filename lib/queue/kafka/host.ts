@@ -3,6 +3,7 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Random } from "../../base/prng.ts";
+import type { ServerAddresses } from "../../consensus/net/client_origin.ts";
 import type { Principal } from "../../consensus/net/credentials.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import type { Client } from "../client/client.ts";
@@ -15,6 +16,8 @@ export type TopicRight = "produce" | "consume" | "admin";
 export interface KafkaHost {
   /** The broker's own name. */
   readonly name: string;
+  /** Its own addresses, which it knows before the managers do. */
+  addresses(): ServerAddresses;
   /** Whether a topic that a client asks for is made where there is none. */
   readonly makesTopics: boolean;
   /** The cluster's level, as this broker has heard; default: that of this build. */

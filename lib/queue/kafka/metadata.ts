@@ -51,7 +51,7 @@ export function metadataHandler(
       if (missing.length > 0) metadata = await view.read(names);
     }
     metadata = await settled(host, view, metadata, names, patience);
-    const nodes = view.nodes(metadata);
+    const nodes = view.nodes(metadata, peer.origin);
     const missing = asked === null ? [] : missingOf(asked, metadata);
     const described = metadata.topics.filter(({ name }) => !isHidden(name))
       .map((topic) => describe(view, topic, nodes));
@@ -176,10 +176,10 @@ function describe(
 const BROKERS = 1;
 
 export function describeClusterHandler(view: ClusterView): Handler<"DescribeCluster"> {
-  return async ({ endpointType, includeFencedBrokers }) => {
+  return async ({ endpointType, includeFencedBrokers }, { peer }) => {
     const metadata = await view.read([]);
     const isBrokers = endpointType === BROKERS;
-    const nodes = isBrokers ? view.nodes(metadata) : [];
+    const nodes = isBrokers ? view.nodes(metadata, peer.origin) : [];
     return {
       errorCode: isBrokers ? kafkaError.none : kafkaError.mismatchedEndpointType,
       endpointType,

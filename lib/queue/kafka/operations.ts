@@ -2,6 +2,7 @@
 
 import { limits } from "../../base/limits.ts";
 import { parseAddress } from "../../consensus/net/address.ts";
+import { announcedAddress } from "../../consensus/net/client_origin.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,
@@ -40,7 +41,7 @@ export function operationHandlers(host: KafkaHost, view: ClusterView): Handlers 
     ListPartitionReassignments: listMovesHandler(host, view),
     AlterPartitionReassignments: moveHandler(host, view),
     ElectLeaders: electLeadersHandler(host, view),
-    DescribeQuorum: quorumHandler(host),
+    DescribeQuorum: quorumHandler(host, view),
     DescribeProducers: producersHandler(host),
     async ListConfigResources({ resourceTypes }, { version, peer }) {
       const metadata = await view.read(null);
@@ -214,9 +215,10 @@ function electLeadersHandler(host: KafkaHost, view: ClusterView): Handler<"Elect
 }
 
 /** The managers, as the quorum of Kafka's controllers. */
-function quorumHandler(host: KafkaHost): Handler<"DescribeQuorum"> {
-  return async ({ topics }) => {
+function quorumHandler(host: KafkaHost, view: ClusterView): Handler<"DescribeQuorum"> {
+  return async ({ topics }, { peer }) => {
     const { managers, term } = await statusOf(host);
+    const { brokers } = await view.read([]);
     const log = await host.managersLog();
     const nowMs = host.clock.wallMs();
     const known = [...managers].sort((left, right) => left.id < right.id ? -1 : 1)
@@ -250,7 +252,9 @@ function quorumHandler(host: KafkaHost): Handler<"DescribeQuorum"> {
         }),
       })),
       nodes: known.map(({ replicaNumber: nodeId, address }) => {
-        const { hostname, port } = parseAddress(address);
+        // The manager of a `trilog server` shares the addresses of its broker.
+        const server = brokers.find((broker) => broker.address === address) ?? { address };
+        const { hostname, port } = parseAddress(announcedAddress(server, peer.origin));
         return { nodeId, listeners: [{ name: "CONTROLLER", host: hostname, port }] };
       }),
     };

@@ -83,8 +83,8 @@ export class BrokerService {
         `Cannot ${act}: it belongs to cluster ${request.clusterId} and this is ${clusterId}`,
       );
     }
-    const { id, replicaId, address, rack, server } = request;
-    const fields = { id, replicaId, address, rack, server };
+    const { id, replicaId, address, rack, server, publicAddress } = request;
+    const fields = { id, replicaId, address, rack, server, publicAddress };
     const silent = this.silentHolder(request, act);
     if (silent === null) await leadership.run(registerBroker, fields);
     else {

@@ -9,6 +9,7 @@
 
 import * as t from "../../base/codec.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { serverFields } from "../protocol/method.ts";
 import { nodeNumbers } from "../protocol/mod.ts";
 import { change, command, decidedChange } from "./command.ts";
@@ -46,6 +47,7 @@ const registerFields = t.record({
   ...serverFields,
   rack: t.label,
   server: t.since(2, t.label, ""),
+  publicAddress: t.since(THIRD_LEVEL, t.label, ""),
 });
 export type RegisterFields = t.Decoded<typeof registerFields>;
 
@@ -71,6 +73,7 @@ export const replaceBroker = decidedChange({
     rack: t.label,
     silent: t.token,
     server: t.since(2, t.label, ""),
+    publicAddress: t.since(THIRD_LEVEL, t.label, ""),
   }),
   apply(state, { silent, ...fields }, { timeMs }) {
     if (state.brokers.get(fields.id)?.replicaId === silent) admitBroker(state, fields, timeMs);
@@ -82,7 +85,7 @@ function admitBroker(state: MetadataState, fields: RegisterFields, timeMs: numbe
   const known = state.brokers.get(fields.id);
   const replaced = known !== undefined && known.replicaId !== fields.replicaId;
   const moved = known?.address !== fields.address || known.rack !== fields.rack ||
-    known.server !== fields.server;
+    known.server !== fields.server || known.publicAddress !== fields.publicAddress;
   if (known?.alive === true && !replaced && !moved) return;
   state.touch(replaced || moved);
   state.setBroker({

@@ -6,6 +6,7 @@
 
 import { assert } from "../../base/assert.ts";
 import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { partitionFields } from "../protocol/method.ts";
 import { type KeptMoment, type NodeNumber, topicSettings } from "../protocol/mod.ts";
@@ -31,6 +32,8 @@ export const brokerCodec = t.record({
   superseded: t.list(t.token),
   /** Name of the server that it is a part of; empty where it is one by itself. */
   server: t.since(2, t.label, ""),
+  /** Its address outside a port mapping; empty where it has none. */
+  publicAddress: t.since(THIRD_LEVEL, t.label, ""),
 });
 export type Broker = t.Decoded<typeof brokerCodec>;
 

@@ -41,7 +41,10 @@ function topicView({ name, settings, partitions }: Topic): TopicMetadata {
 }
 
 export function brokersView(state: MetadataView): BrokerMetadata[] {
-  return state.sortedBrokers().map(brokerView);
+  return state.sortedBrokers().map((broker) => ({
+    ...brokerView(broker),
+    publicAddress: broker.publicAddress,
+  }));
 }
 
 function brokerView({ id, replicaId, address, rack, alive }: Broker): BrokerMetadata {

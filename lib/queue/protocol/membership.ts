@@ -1,6 +1,7 @@
 /** PURE. Methods of managers for brokers: registration, heartbeats and numbers. */
 
 import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
 import { type AnswerOf, method, partitionFields, type RequestOf, serverFields } from "./method.ts";
 import { compactionSettings } from "./compaction.ts";
@@ -13,6 +14,8 @@ export const registerBrokerMethod = method("manager.register_broker", {
   clusterId: t.nullable(t.token),
   /** Name of the server that it is a part of; empty where it is one by itself. */
   server: t.since(2, t.label, ""),
+  /** Its address outside a port mapping; empty where it has none. */
+  publicAddress: t.since(THIRD_LEVEL, t.label, ""),
 }, { clusterId: t.token, heartbeatIntervalMs: t.whole });
 export type RegisterBrokerRequest = RequestOf<typeof registerBrokerMethod>;
 export type RegisterBrokerAnswer = AnswerOf<typeof registerBrokerMethod>;

@@ -1,6 +1,7 @@
 /** PURE. Methods of managers for clients: what there is, and changes of topics. */
 
 import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import {
   type AnswerOf,
   changed,
@@ -80,11 +81,14 @@ export interface BrokerMetadata {
   readonly rack: string;
   /** False once the managers have declared it dead. */
   readonly alive: boolean;
+  /** Where clients outside a port mapping reach it; empty or absent where it has no such address. */
+  readonly publicAddress?: string;
 }
 const brokerMetadata: t.Codec<BrokerMetadata> = t.record({
   ...serverFields,
   rack: t.label,
   alive: t.flag,
+  publicAddress: t.since(THIRD_LEVEL, t.label, ""),
 });
 
 export interface ManagerMetadata {

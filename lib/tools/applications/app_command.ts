@@ -115,11 +115,14 @@ export class AppCommand {
 
 /** Runs with a caller of this `name` and the file of `--record`, and closes both whatever happens. */
 export async function withCaller<T>(
-  flags: SecretFlags & TlsFlags & { readonly record: string | undefined },
+  flags: SecretFlags & TlsFlags & {
+    readonly record: string | undefined;
+    readonly connect?: readonly string[] | undefined;
+  },
   { name, program }: { readonly name: string; readonly program: string },
   run: (caller: RpcClient, history: RecordFile | null) => Promise<T>,
 ): Promise<T> {
-  const caller = newCaller(flags, name);
+  const caller = newCaller(flags, name, { bootstrap: flags.connect ?? [] });
   const history = flags.record === undefined ? null : new RecordFile(flags.record, program);
   try {
     return await run(caller, history);

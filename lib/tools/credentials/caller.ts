@@ -4,7 +4,8 @@ import { systemClock } from "../../base/system_clock.ts";
 import { systemRandom } from "../../base/system_random.ts";
 import { newCounters } from "../../consensus/net/counters.ts";
 import { clientPolicy } from "../../consensus/net/handshake.ts";
-import { RpcClient } from "../../consensus/net/rpc_client.ts";
+import { type MappedClientOptions, MappedRpcClient } from "../../consensus/net/mapped_client.ts";
+import type { RpcClient } from "../../consensus/net/rpc_client.ts";
 import type { Credential } from "../../consensus/net/keys.ts";
 import type { Sockets } from "../../consensus/net/socket.ts";
 import { clientCredential, type SecretFlags } from "./secrets.ts";
@@ -21,10 +22,18 @@ export function clientAccess(flags: SecretFlags & TlsFlags): ClientAccess {
   return { credential: clientCredential(flags), sockets: clientSockets(flags) };
 }
 
-/** A caller with the credential of the flags; `name` is for the servers' logs. Close it at the end. */
-export function newCaller(flags: SecretFlags & TlsFlags, name: string): RpcClient {
+/**
+ * A caller with the credential of the flags; `name` is for the servers' logs. Close it at the end. The
+ * last argument lets it find servers behind port mappings.
+ */
+export function newCaller(
+  flags: SecretFlags & TlsFlags,
+  name: string,
+  addresses: Pick<MappedClientOptions, "bootstrap" | "publicAddressOf"> = { bootstrap: [] },
+): RpcClient {
   const { credential, sockets } = clientAccess(flags);
-  return new RpcClient({
+  return new MappedRpcClient({
+    ...addresses,
     policy: clientPolicy(name, credential),
     sockets,
     clock: systemClock,

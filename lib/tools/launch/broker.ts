@@ -1,6 +1,7 @@
 /** Runs `trilog broker` until it is to stop. */
 
 import { TrilogError } from "../../base/errors.ts";
+import { parseAddress } from "../../consensus/net/address.ts";
 import { prepareBroker, startBroker } from "../../server/broker.ts";
 import { ClusterHttp } from "../../server/cluster_http.ts";
 import { starterEnded } from "../cli/children.ts";
@@ -13,6 +14,8 @@ import {
   brokerSettings,
   httpAddressFlags,
   httpSettings,
+  publicFlags,
+  publicSettings,
   rackFlag,
 } from "./server_flags.ts";
 import { serve } from "./serving.ts";
@@ -33,6 +36,11 @@ export const brokerCommandFlags = {
     type: "name",
     help: "another broker or server of this machine: no partition has a copy on both",
   },
+  siblings: {
+    type: "string",
+    help: "ADVERTISED=LISTEN,... of this machine's other processes, which are dialled at LISTEN",
+  },
+  ...publicFlags,
   ...httpAddressFlags,
   ...brokerFlags,
   ...nodeFlags,
@@ -41,13 +49,17 @@ export const brokerCommandFlags = {
 export function runBroker(
   { flags, terminal, signal }: Context<typeof brokerCommandFlags>,
 ): Promise<number> {
+  const addresses = {
+    ...publicSettings("trilog broker", flags),
+    siblings: parseSiblings(flags.siblings),
+  };
   const shares = sharesWithHttp(flags);
   const options = processOptions(flags, (line) => printError(terminal, line), shares);
   const { managers, rack = "", data } = flags;
   return serve(terminal, signal, async (onFatal) => {
     const settings = brokerSettings(flags, data);
     const server = flags.server ?? "";
-    const starting = { ...options, ...settings, onFatal, managers, rack, server };
+    const starting = { ...options, ...settings, ...addresses, onFatal, managers, rack, server };
     await prepareBroker(starting);
     const broker = startBroker(starting);
     const http = flags.http === undefined ? null : new ClusterHttp({
@@ -66,4 +78,17 @@ export function runBroker(
       },
     };
   });
+}
+
+/** Reads `--siblings`; throws `usage` or `invalid_argument`. */
+function parseSiblings(text: string | undefined): Map<string, string> {
+  return new Map((text?.split(",") ?? []).map((pair) => {
+    const addresses = pair.split("=");
+    if (addresses.length !== 2) {
+      const state = `${JSON.stringify(pair)} in --siblings is not ADVERTISED=LISTEN`;
+      throw new TrilogError("usage", `Cannot run trilog broker: ${state}`);
+    }
+    addresses.forEach(parseAddress);
+    return [addresses[0], addresses[1]];
+  }));
 }

@@ -18,6 +18,7 @@ import { tcpSockets } from "../../consensus/net/tcp.ts";
 import { refuseForeignDirectory, serverSecret } from "../credentials/secrets.ts";
 import { ServerTls } from "../credentials/tls_files.ts";
 import { descriptorLimit, type DescriptorShares, shareDescriptors } from "./deno_descriptors.ts";
+import { defaultGateways } from "./deno_gateways.ts";
 
 export interface ServerFlags extends FlagValues<typeof nodeFlags> {
   readonly id: string;
@@ -65,6 +66,7 @@ export function processOptions(
     name: flags.id,
     listen: flags.listen,
     advertise: flags.advertise,
+    gateways: defaultGateways,
     ...serverSecret(flags, isLoopback(flags.listen)),
     ...serverDisk(flags.data, shares, logger),
     maxConnections: shares.connections,
@@ -137,7 +139,7 @@ function reloadOnSignal(tls: ServerTls, logger: Logger): void {
 }
 
 /** Throws `usage` for an address that others can reach, without a token or leave for it. */
-function refuseUnprotected(
+export function refuseUnprotected(
   address: string,
   flags: Pick<ServerFlags, "tokenFile" | "insecure">,
 ): void {

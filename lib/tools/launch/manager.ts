@@ -41,7 +41,7 @@ export function runManager(
       ...httpSettings(flags, shares, options.tls),
       process: node.process,
       access,
-      managers: [node.address, ...peers.map(({ address }) => address)],
+      managers: [node.process.address, ...peers.map(({ address }) => address)],
       ready,
     });
     return {

@@ -3,11 +3,12 @@
 import { join as joinPath } from "node:path";
 import { TrilogError } from "../../base/errors.ts";
 import { randomIdentity } from "../../base/system_random.ts";
+import { isWildcard } from "../../consensus/net/address.ts";
 import { DenoDisk } from "../../consensus/storage/deno_disk.ts";
 import { readIdentity } from "../../consensus/storage/identity.ts";
 import { prepareBroker } from "../../server/broker.ts";
 import { ClusterHttp } from "../../server/cluster_http.ts";
-import { checkPorts, Cores } from "../../server/deno_cores.ts";
+import { checkPorts, coreAddresses, Cores } from "../../server/deno_cores.ts";
 import { nameOfAddress, startServer } from "../../server/server.ts";
 import type { Context } from "../cli/command.ts";
 import { nodeFlags } from "../cli/common_flags.ts";
@@ -22,14 +23,14 @@ import {
   httpSettings,
   managerFlags,
   managerSettings,
+  publicFlags,
+  publicSettings,
   rackFlag,
 } from "./server_flags.ts";
 import { serve } from "./serving.ts";
 
 /** Files that the manager may have open at a time; the broker has the rest. */
 const MANAGER_FILES = 64;
-/** Wildcard addresses: a server can listen on them, but other hosts cannot dial them. */
-const ANY = /^(0\.0\.0\.0|\[::\]):/;
 
 const { advertise: _, ...sharedFlags } = nodeFlags;
 /** Flags that are passed on to the brokers of the further cores. */
@@ -55,6 +56,7 @@ export const serverCommandFlags = {
     default: "1",
     help: "processes to share the load; each further one is a broker at a port 100 higher",
   },
+  ...publicFlags,
   ...httpAddressFlags,
   http: { type: "address", help: "one more address for HTTP alone (default: none)" },
   ...managerFlags,
@@ -66,11 +68,8 @@ export function runServer(
   { flags, given, terminal, signal }: Context<typeof serverCommandFlags>,
 ): Promise<number> {
   const { listen, advertise, join = [], rack = "", cores: count } = flags;
-  checkPorts(listen, count);
-  if (advertise === undefined && ANY.test(listen)) {
-    const state = `nobody can dial ${listen}: --advertise has to name an address of this machine`;
-    throw new TrilogError("usage", `Cannot run trilog server: ${state}`);
-  }
+  const { publicAddress, publicListen } = publicSettings("trilog server", flags);
+  checkAddresses(flags);
   refuseDataOf("trilog up", flags.data, ["m1"], SERVER_PARTS);
   const manager = managerSettings("trilog server", flags);
   const data = { manager: joinPath(flags.data, "manager"), broker: joinPath(flags.data, "broker") };
@@ -89,22 +88,27 @@ export function runServer(
   return serve(terminal, signal, async (onFatal) => {
     const ofBroker = serverDisk(data.broker, { files }, options.logger);
     await prepareBroker({ ...options, disk: ofBroker.disk });
+    const siblings = new Map<string, string>();
     const { address, broker, stop } = startServer({
       ...options,
+      publicListen,
+      siblings,
       onFatal,
       disks: { manager: { disk, syncTimes }, broker: ofBroker },
       join,
       manager,
-      broker: { ...brokerSettings(flags, data.broker), rack },
+      broker: { ...brokerSettings(flags, data.broker), rack, publicAddress },
       openHttp: (host) =>
         new ClusterHttp({ ...httpSettings(flags, shares, options.tls), ...host, isShared: true }),
     });
+    // The addresses of the cores follow from the bound one, which is known only now.
+    const layout = { count, data: flags.data, listen: address, advertise: broker.address };
+    for (const pair of coreAddresses(layout)) siblings.set(...pair);
     const cores = new Cores({
       ...options,
-      count,
-      data: flags.data,
-      listen: bound ?? address,
-      advertise: address,
+      ...layout,
+      publicAddress,
+      publicListen,
       words: passedOn(given, passedFlags),
       managers: broker.queue.managers,
       newRequestId: randomIdentity,
@@ -119,6 +123,19 @@ export function runServer(
       },
     };
   });
+}
+
+/** Throws `usage` for addresses that the cores, the other servers or a certificate cannot use. */
+function checkAddresses(flags: Context<typeof serverCommandFlags>["flags"]): void {
+  const { listen, advertise = listen, join = [], cores } = flags;
+  for (const address of [listen, advertise, flags.public, flags.publicListen]) {
+    if (address !== undefined) checkPorts(address, cores);
+  }
+  if (!isWildcard(advertise) || (join.length === 0 && flags.tlsCert === undefined)) return;
+  const state = join.length > 0
+    ? `nobody can dial ${advertise}: --advertise has to name an address of this machine`
+    : `no certificate names ${advertise}: --advertise has to name a host in --tls-cert`;
+  throw new TrilogError("usage", `Cannot run trilog server: ${state}`);
 }
 
 /** The server's name as its data directories store it. */

@@ -4,11 +4,14 @@ import { resolve } from "node:path";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { randomIdentity } from "../../base/system_random.ts";
+import { isWildcard, parseAddress } from "../../consensus/net/address.ts";
+import type { BrokerOptions } from "../../queue/broker/broker.ts";
 import type { HttpSettings } from "../../server/cluster_http.ts";
 import type { ManagerSettings } from "../../server/manager.ts";
 import { memberFlags } from "../cli/common_flags.ts";
 import type { FlagValues } from "../cli/flags.ts";
 import type { DescriptorShares } from "./deno_descriptors.ts";
+import { refuseUnprotected, type ServerFlags } from "./deno_server_setup.ts";
 import type { ServerTls } from "../credentials/tls_files.ts";
 
 const dashboardOperations = {
@@ -20,6 +23,36 @@ export const rackFlag = {
   type: "string",
   help: "failure domain: replicas are spread over several",
 } as const;
+
+/** Flags of a server or broker behind a port mapping. */
+export const publicFlags = {
+  public: {
+    type: "address",
+    help: "address at which clients outside a port mapping reach it, such as localhost:19001",
+  },
+  publicListen: {
+    type: "address",
+    help: "second port, to which --public is mapped (default: tell clients apart by their source)",
+  },
+} as const;
+
+/** Throws `usage` where the flags cannot work. `program`: such as `trilog server`. */
+export function publicSettings(
+  program: string,
+  flags: FlagValues<typeof publicFlags> & Pick<ServerFlags, "tokenFile" | "insecure">,
+): Pick<BrokerOptions, "publicAddress" | "publicListen"> {
+  const { public: publicAddress, publicListen } = flags;
+  const usage = (state: string) => new TrilogError("usage", `Cannot run ${program}: ${state}`);
+  if (publicAddress === undefined) {
+    if (publicListen === undefined) return {};
+    throw usage("--public-listen needs --public, the address that is mapped to it");
+  }
+  if (isWildcard(publicAddress) || parseAddress(publicAddress).port === 0) {
+    throw usage(`no client can dial --public ${publicAddress}. Name the outer host and port`);
+  }
+  if (publicListen !== undefined) refuseUnprotected(publicListen, flags);
+  return { publicAddress, publicListen };
+}
 
 /** Flags that only managers have, and that `trilog up` passes on to them. */
 export const managerFlags = {
@@ -138,14 +171,14 @@ export function brokerSettings(flags: FlagValues<typeof brokerFlags>, data: stri
 
 /** Of a server with an HTTP API at an address of its own, and nowhere else. */
 export function httpSettings(
-  flags: FlagValues<typeof httpAddressFlags>,
+  flags: FlagValues<typeof httpAddressFlags> & { readonly public?: string | undefined },
   { httpConnections }: Pick<DescriptorShares, "httpConnections">,
   tls: ServerTls | null,
 ): HttpSettings {
   return {
     listen: flags.http,
     isShared: false,
-    hostNames: flags.httpNames,
+    hostNames: [...flags.httpNames, ...flags.public ? [parseAddress(flags.public).hostname] : []],
     operations: flags.dashboardOperations,
     maxConnections: httpConnections,
     tls,

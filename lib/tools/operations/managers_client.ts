@@ -5,6 +5,7 @@ import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { REQUEST_MS } from "../../queue/client/client.ts";
 import { Managers } from "../../queue/client/managers.ts";
+import { publicAddressOf } from "../../queue/client/public_addresses.ts";
 import { askMethod } from "../../queue/protocol/calls.ts";
 import {
   type ClusterStatus,
@@ -17,7 +18,7 @@ import {
   type TopicSettings,
 } from "../../queue/protocol/mod.ts";
 import type { AskServer } from "../explain/reading.ts";
-import type { Caller } from "../../consensus/net/rpc_client.ts";
+import type { Caller, RpcClient } from "../../consensus/net/rpc_client.ts";
 import {
   type Command,
   type CommandSpec,
@@ -57,9 +58,9 @@ export function serverAsker(caller: Caller): AskServer {
 /** Runs with connections to the managers and to other servers, and closes them whatever happens. */
 export async function withManagers<T>(
   flags: SecretFlags & TlsFlags & { readonly bootstrap: readonly string[] },
-  run: (ask: Ask, caller: Caller, managers: Managers) => Promise<T>,
+  run: (ask: Ask, caller: RpcClient, managers: Managers) => Promise<T>,
 ): Promise<T> {
-  const rpc = newCaller(flags, "trilog");
+  const rpc = newCaller(flags, "trilog", { bootstrap: flags.bootstrap, publicAddressOf });
   const managers = new Managers(rpc, systemClock, systemRandom, flags.bootstrap);
   try {
     return await run(managerAsker(managers), rpc, managers);
@@ -82,7 +83,7 @@ export function managersCommand<
     readonly run: (
       context: Context<F & typeof queueFlags, P>,
       ask: Ask,
-      caller: Caller,
+      caller: RpcClient,
       managers: Managers,
     ) => Promise<number | void>;
   },

@@ -40,6 +40,7 @@ login.become({ kind: "anonymous" });
 const { signal } = new AbortController();
 export const PEER: KafkaPeer = {
   host: "127.0.0.1",
+  origin: { isOutside: false, host: "localhost" },
   signal,
   login,
   order: new ProduceOrder(systemClock, signal),
@@ -52,6 +53,7 @@ export const PEER: KafkaPeer = {
 /** A broker `b1` without partitions, which reaches no other server. */
 export const HOST: KafkaHost = {
   name: "b1",
+  addresses: () => ({ address: "b1:9000" }),
   makesTopics: true,
   logDirectory: "data",
   freeBytes: () => 1_000,

@@ -263,7 +263,8 @@ export class Managers {
 }
 
 export function registration(id: string, replicaId = `r-${id}`) {
-  return { id, replicaId, address: `${id}:9101`, rack: "", server: "", clusterId: null };
+  const addresses = { address: `${id}:9101`, publicAddress: "" };
+  return { id, replicaId, ...addresses, rack: "", server: "", clusterId: null };
 }
 
 export function beat(

@@ -47,7 +47,8 @@ export class Cluster {
   }
 
   register(id: string, replicaId = `r-${id}`, rack = "", server = ""): void {
-    this.run(registerBroker, { id, replicaId, address: `${id}:9101`, rack, server });
+    const addresses = { address: `${id}:9101`, publicAddress: "" };
+    this.run(registerBroker, { id, replicaId, ...addresses, rack, server });
   }
 
   declareDead(...dead: string[]): void {

@@ -1,5 +1,6 @@
 /** What the handlers of groups and transactions need of their broker, and what they share. */
 
+import type { ClientOrigin } from "../../../consensus/net/client_origin.ts";
 import { askerOf } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import { askHome, type HomesAccess, isWithoutHomes } from "../../client/homes.ts";
@@ -31,8 +32,10 @@ export interface LivingNode extends CoordinatorNode {
 export interface GroupsHost
   extends Pick<KafkaHost, "clock" | "managers" | "groups" | "queue" | "newRequestId" | "level"> {
   readonly topicIds: TopicIds;
-  /** This broker, and all that live; rejects while they are not known. */
-  nodes(): Promise<{ readonly self: CoordinatorNode; readonly alive: readonly LivingNode[] }>;
+  /** This broker and all that live, with addresses for `origin`; rejects while they are not known. */
+  nodes(
+    origin?: ClientOrigin,
+  ): Promise<{ readonly self: CoordinatorNode; readonly alive: readonly LivingNode[] }>;
 }
 
 /** The way to the homes of groups. */

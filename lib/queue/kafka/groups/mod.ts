@@ -6,7 +6,7 @@ import { limits } from "../../../base/limits.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
 import { shownGroupName, storedGroupName } from "../../protocol/group_names.ts";
 import { deleteGroupMethod, kafkaGroupsMethod, type KafkaGroupView } from "../../protocol/mod.ts";
-import type { Handler, Handlers, RequestContext } from "../dispatcher.ts";
+import type { Handler, Handlers, KafkaPeer, RequestContext } from "../dispatcher.ts";
 import { kafkaError } from "../error_codes.ts";
 import { forParts } from "../parts.ts";
 import {
@@ -66,9 +66,9 @@ const SEVERAL_FROM = 4;
  * be dead, the one that is asked names itself.
  */
 function findCoordinatorHandler(host: GroupsHost): Handler<"FindCoordinator"> {
-  const coordinators = async (keys: readonly string[]) => {
+  const coordinators = async (keys: readonly string[], { origin }: KafkaPeer) => {
     try {
-      const { self, alive } = await host.nodes();
+      const { self, alive } = await host.nodes(origin);
       return keys.map((key) => {
         const listing = alive.length > 0 ? listedBy(storedGroupName(key) ?? "", alive) : null;
         return { key, errorCode: kafkaError.none, ...(listing?.isConnected ? listing : self) };
@@ -80,9 +80,9 @@ function findCoordinatorHandler(host: GroupsHost): Handler<"FindCoordinator"> {
       return keys.map((key) => ({ key, errorCode, errorMessage, ...nowhere }));
     }
   };
-  return async ({ key, coordinatorKeys }, { version }) => {
-    if (version < SEVERAL_FROM) return (await coordinators([key]))[0];
-    return { coordinators: await coordinators(coordinatorKeys) };
+  return async ({ key, coordinatorKeys }, { version, peer }) => {
+    if (version < SEVERAL_FROM) return (await coordinators([key], peer))[0];
+    return { coordinators: await coordinators(coordinatorKeys, peer) };
   };
 }
 

@@ -35,6 +35,8 @@ export class ManagerMachine extends Machine {
 export class BrokerMachine extends Machine {
   broker: Broker | null = null;
   rack = "";
+  /** The `--public` of its next process. */
+  publicAddress = "";
   /** Apart from all other randomness: a request more changes nothing else of a run. */
   private readonly requests = new Prng(Number(this.name.slice(1)));
 
@@ -58,6 +60,7 @@ export class BrokerMachine extends Machine {
     return {
       ...{ segmentBytes, journalBytes, retentionEveryMs },
       rack: this.rack,
+      publicAddress: this.publicAddress,
       logDirectory: this.name,
       makesTopics: false,
       newRequestId: () => identityFrom(this.requests),
