@@ -81,7 +81,7 @@ export interface HostOptions {
   /** Something of that level is about to be stored; may throw `disk_full`. */
   readonly onLevel?: (level: number) => void;
   /** The level that groups led here get when they are written to; they keep theirs by default. */
-  readonly wantedLevel?: (() => number) | undefined;
+  readonly wantedLevel?: ((group: string) => number) | undefined;
   /** A membership was committed and applied here; `previous` is the one applied before it. */
   readonly onMembership?: (group: string, membership: Membership, previous: Membership) => void;
 }
@@ -378,7 +378,7 @@ export class Host implements PeerHandler {
       membershipCommitted: (replica, membership, previous) =>
         this.options.onMembership?.(replica.group, membership, previous),
       reachLevel: (level) => this.options.onLevel?.(level),
-      wantedLevel: () => this.options.wantedLevel?.() ?? FIRST_LEVEL,
+      wantedLevel: (group) => this.options.wantedLevel?.(group) ?? FIRST_LEVEL,
       addressOf: (id, node) => this.options.addressesOf?.(id, node)[0] ?? node.address,
       silentMs: (id) => clock.monotonicMs() - (this.heardMs.get(id) ?? this.startedMs),
       failed: (replica, error) => this.guarded(() => this.groupFailed(replica.group, error)),

@@ -211,7 +211,7 @@ export class Replica {
   propose(data: Uint8Array, timeMs: number = this.stampMs()): Promise<Applied> {
     const refusal = this.refusal();
     if (refusal !== null) return Promise.reject(refusal);
-    raiseBeforeCommand(this, this.context.wantedLevel());
+    raiseBeforeCommand(this, this.context.wantedLevel(this.group));
     return this.pending.open((requestId) =>
       this.step({ kind: "propose", requestId, data, timeMs })
     );
@@ -224,7 +224,7 @@ export class Replica {
   proposeLogged(data: Uint8Array): Promise<LogId> {
     const refusal = this.refusal();
     if (refusal !== null) return Promise.reject(refusal);
-    raiseBeforeCommand(this, this.context.wantedLevel());
+    raiseBeforeCommand(this, this.context.wantedLevel(this.group));
     return this.pending.openLogged((requestId) =>
       this.step({ kind: "propose", requestId, data, timeMs: this.stampMs() })
     );

@@ -49,7 +49,7 @@ export interface ReplicaContext<Hosted> {
    */
   reachLevel(level: number): void;
   /** What a group is to have when its leader here is written to. */
-  wantedLevel(): number;
+  wantedLevel(group: string): number;
   /** Where a member is dialled from here. */
   addressOf(id: ReplicaId, node: NodeInfo): string;
   /** Milliseconds since a member's process was last heard, or since this one started. */

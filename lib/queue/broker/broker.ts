@@ -120,7 +120,7 @@ export class Broker {
       onCorrupt: (group, error) => this.rotted(group, error),
       onFatal: (error) => this.fatal(error),
       requireKnownState,
-      wantedLevel: () => this.positions.partitionLevel,
+      wantedLevel: (group) => this.wantedLevel(group),
     }, "broker");
     const { directory, host, caller, rpc } = this.process;
     disk.begin(directory);
@@ -410,6 +410,15 @@ export class Broker {
       ? "it is not hosted here"
       : `its epoch is ${partition.epoch}`;
     throw new TrilogError("unknown_group", `Cannot serve ${groupId} in epoch ${epoch}: ${state}`);
+  }
+
+  /** Only a partition that still stores committed offsets waits for the group coordinators. */
+  private wantedLevel(raftGroup: string): number {
+    if (this.positions.partitionLevel === this.level) return this.level;
+    const partition = this.hosting.byRaftGroup(raftGroup)?.partition ?? null;
+    const isFree = partition !== null &&
+      (partition.home !== null || partition.replica.level >= HOMES_SINCE);
+    return isFree ? this.level : this.positions.partitionLevel;
   }
 
   private seenRot(partition: ServedPartition, thrown: unknown): unknown {
