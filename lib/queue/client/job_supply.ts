@@ -267,6 +267,8 @@ export class JobSupply {
       }
       return answer;
     } catch (thrown) {
+      // A renewal may have failed, or the lost response may have named a shorter lease.
+      this.statedMs = -Infinity;
       return await this.failed(thrown, results);
     }
   }

@@ -40,6 +40,8 @@ const shapes = {
   work: shape(3, { lanes: t.list(changedLane) }),
   /** Before the first copy of a lane's dead jobs: how many partitions their topic has. */
   spread_letters: shape(20, { lane: t.whole, partitions: t.whole }),
+  /** No running job of the group has a lease longer than `leaseMs` any more. Since level 3. */
+  lower_longest_lease: shape(55, { group: t.name, leaseMs: t.whole }),
   delete_group: shape(4, { group: t.name }),
   /** Topics were deleted: forgets what groups had in these partitions. */
   forget: shape(5, { groupIds: t.list(t.token) }),

@@ -10,7 +10,13 @@
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { every, type Repeated, whileNeeded } from "../../base/periodic.ts";
-import { FULL_TABLE, type WorkAnswer, type WorkJob, type WorkRequest } from "../protocol/work.ts";
+import {
+  type Delivery,
+  FULL_TABLE,
+  type WorkAnswer,
+  type WorkJob,
+  type WorkRequest,
+} from "../protocol/work.ts";
 import { type ChangeKind, LaneChanges } from "./changes.ts";
 import { encodeCommand, type HomeCommand } from "./commands.ts";
 import { DeadLetters } from "./dead_letters.ts";
@@ -19,7 +25,7 @@ import { HandOuts } from "./hand_outs.ts";
 import { Lapses } from "./lapses.ts";
 import { LaneSupply, type Messages } from "./lane_supply.ts";
 import { type HomeLeadership, isOfDeletedTopic } from "./leadership.ts";
-import type { Lane, WorkGroup } from "./machine.ts";
+import { type Lane, longestLeaseMs, type WorkGroup } from "./machine.ts";
 import { fateOf, USUAL_SETTINGS } from "./work_rules.ts";
 import { jobOf, Worker, Workers } from "./workers.ts";
 
@@ -91,7 +97,8 @@ export class Coordinator {
   constructor(private readonly options: CoordinatorOptions) {
     const { clock, machine } = options;
     const run = (command: HomeCommand) => this.run(command);
-    this.lapses = new Lapses({ ...options, workers: this.workers, lookEveryMs: LOOK_EVERY_MS });
+    const { workers } = this;
+    this.lapses = new Lapses({ ...options, run, workers, lookEveryMs: LOOK_EVERY_MS });
     this.enrolment = new Enrolment({ ...options, run, onSet: (group) => this.altered.add(group) });
     this.deadLetters = new DeadLetters({ ...options, run, end: this.order.bind(this) });
     const isBusy = () => machine.hasWork || this.waiting.length > 0;
@@ -165,7 +172,10 @@ export class Coordinator {
     const { group, worker: id, client, turn } = request;
     const nowMs = this.options.clock.monotonicMs();
     const worker = this.workers.heard(id, nowMs, () => new Worker(id, group, client, host));
-    if (turn > 0 && worker.last?.turn === turn) return await worker.last.answer;
+    if (turn > 0 && worker.last?.turn === turn) {
+      // The stored response may name a length that a renewal has shortened since.
+      return { ...await worker.last.answer, leaseMs: this.tellLease(worker) };
+    }
     const answer = this.answer(request, worker, isGone);
     if (turn > 0) worker.last = { turn, answer };
     try {
@@ -362,7 +372,9 @@ export class Coordinator {
         if (known?.state !== "taken" || known.mark !== index) return [];
         return [{ ...job, delivery: index, attempt: known.tries }];
       });
-      for (const job of given) this.workers.gives(ask.worker, job, nowMs, ask.request.turn);
+      const { group, turn } = ask.request;
+      const lease = { sinceMs: nowMs, turn, leaseMs: this.leaseMsOf(group) };
+      for (const job of given) this.workers.gives(ask.worker, job, lease);
       for (const job of given) this.handOuts.note(job, ask.worker, wallMs);
       ask.jobs.push(...given);
       if (given.length > 0 || nowMs >= ask.endMs) this.finish(ask, nowMs);
@@ -371,18 +383,32 @@ export class Coordinator {
   }
 
   private finish({ request, worker, jobs, resolve }: Ask, nowMs: number): void {
-    const { group, held, room } = request;
+    const { group, held, room, turn } = request;
     const lanes = this.options.machine.lanesOf(group);
     const lost = (held ?? []).filter((one) => {
       const lane = lanes.find(({ number }) => number === one.lane);
       const job = lane?.table.at(one.offset);
       const isHis = job?.state === "taken" && job.mark === one.delivery;
-      if (isHis && !this.workers.isHeld(one)) this.workers.gives(worker, one, nowMs, 0);
+      if (isHis && !this.workers.isHeld(one)) {
+        const leaseMs = longestLeaseMs(this.options.machine.group(group)!);
+        this.workers.gives(worker, one, { sinceMs: nowMs, turn: 0, leaseMs });
+      }
       return !isHis;
     });
     if (room === 0 && held?.length === 0 && worker.jobs.size === 0) this.workers.leaves(worker);
-    const { leaseMs } = this.options.machine.group(group)?.settings ?? USUAL_SETTINGS;
-    resolve({ jobs, leaseMs, lost });
+    // A request for jobs lists the held ones only to find lost responses; it is not their renewal.
+    resolve({ jobs, leaseMs: this.tellLease(worker, turn === 0 ? held ?? [] : []), lost });
+  }
+
+  /** Returns the lease length for a response, and records that the worker was told it. */
+  private tellLease({ id, group }: Worker, renewed: readonly Delivery[] = []): number {
+    const leaseMs = this.leaseMsOf(group);
+    this.workers.tell(id, leaseMs, renewed);
+    return leaseMs;
+  }
+
+  private leaseMsOf(group: string): number {
+    return (this.options.machine.group(group)?.settings ?? USUAL_SETTINGS).leaseMs;
   }
 
   /** What was to be handed out is read anew: the entry may be in the log, or come there later. */

@@ -6,6 +6,7 @@ import type { WorkRequest, WorkSettings } from "../protocol/work.ts";
 import type { HomeCommand } from "./commands.ts";
 import type { Messages } from "./lane_supply.ts";
 import type { HomeLeadership } from "./leadership.ts";
+import type { WorkGroup } from "./machine.ts";
 import { areSame, changedSettings, maySet, USUAL_SETTINGS } from "./work_rules.ts";
 
 export interface EnrolmentOptions extends HomeLeadership {
@@ -33,13 +34,15 @@ export class Enrolment {
     const { machine, messages, clock, run } = this.options;
     const present = maySet(request) ? undefined : machine.group(name)?.settings;
     const settings = present ?? await this.setting.run(name, () => this.set(request));
-    const begins = settings.begins ?? (fromEnd ? "latest" : "earliest");
+    const firstStart = settings.begins ?? (fromEnd ? "latest" : "earliest");
     for (const topic of topics) {
       const nowMs = clock.monotonicMs();
       if (nowMs - (this.seenMs.get(name)?.get(topic) ?? -Infinity) < TOPIC_MEMORY_MS) continue;
-      const known = machine.group(name)?.lanes;
       const places = await messages.partitions(topic);
-      const added = places.filter(({ groupId }) => !known?.has(groupId));
+      const group = machine.group(name);
+      const added = places.filter(({ groupId }) => !group?.lanes.has(groupId));
+      // A partition that appears after the group has started on its topic holds only newer messages.
+      const begins = group !== undefined && hasStartedOn(group, topic) ? "earliest" : firstStart;
       const partitions = await Promise.all(
         added.map(async (place) => ({ ...place, offset: await messages.offset(place, begins) })),
       );
@@ -73,6 +76,12 @@ export class Enrolment {
     onSet(name);
     return wanted;
   }
+}
+
+/** Whether the group consumes a topic of this name, or did until the topic was deleted. */
+function hasStartedOn({ lanes, deletedTopics }: WorkGroup, topic: string): boolean {
+  return lanes.values().some((lane) => lane.topic === topic) ||
+    (deletedTopics ?? []).includes(topic);
 }
 
 function refused(group: string, state: string): TrilogError {

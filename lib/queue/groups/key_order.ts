@@ -32,6 +32,18 @@ export class KeyOrder {
     return isFirst;
   }
 
+  /**
+   * Registers a job that a worker is running. It holds its key even against an earlier job, such as one
+   * that was revived while it ran.
+   */
+  enterRunning(offset: number, key: Uint8Array | null): void {
+    if (this.enter(offset, key)) return;
+    const turn = this.turns.get(this.keys.get(offset)!)!;
+    turn.waiting.splice(turn.waiting.indexOf(offset), 1);
+    turn.waiting.unshift(turn.offset);
+    turn.offset = offset;
+  }
+
   /** Jobs are finished or dead. Gives the offsets of those whose turn comes. */
   leave(from: number, to: number): number[] {
     const offsets = to - from < this.keys.size

@@ -101,6 +101,11 @@ export class LaneSupply {
   private learnedTo: number;
   /** Until it is all read, nothing is handed out. */
   private readonly learnTo: number;
+  /**
+   * Running jobs of an ordered group whose keys have not been read. One whose message compaction or
+   * retention has removed may hold any key, so nothing is delivered until that delivery ends.
+   */
+  private readonly unknownKeys = new Set<number>();
 
   constructor(private readonly options: SupplyOptions) {
     const { table, ordered } = options;
@@ -110,13 +115,15 @@ export class LaneSupply {
     this.learnedTo = ordered ? table.first : this.learnTo;
     for (const { state, from, to, mark } of table.list()) {
       if (state === "waiting") this.due.push({ untilMs: mark, from, to });
+      if (state !== "taken" || !ordered) continue;
+      for (let offset = from; offset < to; offset += 1) this.unknownKeys.add(offset);
     }
   }
 
   /** The next job for a worker, if there is one now; notes its change, and those of skipped jobs. */
   take(nowMs: number, note: Note): BatchRecord | null {
     for (const { offset, kind } of this.missing.splice(0)) note(kind, offset, offset + 1);
-    if (this.learnedTo < this.learnTo) return null;
+    if (this.learnedTo < this.learnTo || this.isUnknownKeyRunning()) return null;
     for (let record = this.again.shift(); record !== undefined; record = this.again.shift()) {
       if (this.isWaiting(record.offset, nowMs) && this.mayGo(record, nowMs, note)) return record;
     }
@@ -126,6 +133,14 @@ export class LaneSupply {
       return null;
     }
     return this.takeFresh(nowMs, note);
+  }
+
+  private isUnknownKeyRunning(): boolean {
+    for (const offset of this.unknownKeys) {
+      if (this.options.table.at(offset)?.state === "taken") return true;
+      this.unknownKeys.delete(offset);
+    }
+    return false;
   }
 
   private takeFresh(nowMs: number, note: Note): BatchRecord | null {
@@ -171,6 +186,7 @@ export class LaneSupply {
   /** A change is in the log. */
   applied({ kind, from, to, untilMs }: Change): void {
     this.named.clear();
+    if (this.unknownKeys.size > 0 && !this.isUnknownKeyRunning()) this.options.onNews();
     if (this.options.table.count("waiting") === 0) this.loaded = null;
     const waits = kind === "retry" || kind === "release" || kind === "revive" ||
       // Else the job waits for another one of its key.
@@ -273,8 +289,9 @@ export class LaneSupply {
       const { state, tries } = table.at(record.offset) ?? {};
       // A message that its producer has put off holds up no other before its first try.
       const isPutOff = tries === 0 && timeIn(record, NOT_BEFORE_HEADER) > 0;
-      const isOpen = state === "taken" || (state === "waiting" && !isPutOff);
-      if (isOpen) this.keys!.enter(record.offset, record.key);
+      if (state === "taken") this.keys!.enterRunning(record.offset, record.key);
+      if (state === "waiting" && !isPutOff) this.keys!.enter(record.offset, record.key);
+      this.unknownKeys.delete(record.offset);
     }
     this.learnedTo = Math.max(this.learnedTo + 1, endOf(part));
   }

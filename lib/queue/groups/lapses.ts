@@ -4,19 +4,23 @@
  */
 
 import type { LaneChanges } from "./changes.ts";
+import type { HomeCommand } from "./commands.ts";
 import type { HomeLeadership } from "./leadership.ts";
-import type { WorkGroup } from "./machine.ts";
+import { longestLeaseMs, type WorkGroup } from "./machine.ts";
 import { fateOf } from "./work_rules.ts";
-import type { Workers } from "./workers.ts";
+import type { Worker, Workers } from "./workers.ts";
 
 export interface LapsesOptions extends HomeLeadership {
   readonly workers: Workers;
+  readonly run: (command: HomeCommand) => Promise<unknown>;
   /** How often {@link Lapses.look} is called. */
   readonly lookEveryMs: number;
 }
 
 /** Where so many looks are missed, this process has slept, or was busy. */
 const MISSED_LOOKS = 4;
+/** How often the coordinator checks whether a group's former lease length is still in use. */
+const FORMER_LEASE_CHECK_MS = 1_000;
 
 export class Lapses {
   /**
@@ -27,6 +31,7 @@ export class Lapses {
   private startedMs: number;
   private lookedMs: number;
   private isDue = false;
+  private formerLeasesCheckedMs = -Infinity;
 
   constructor(private readonly options: LapsesOptions) {
     this.startedMs = this.lookedMs = options.clock.monotonicMs();
@@ -42,11 +47,31 @@ export class Lapses {
   look(): boolean {
     const { machine, workers } = this.options;
     const nowMs = this.awake();
-    const isSilent = [...workers.all()].some(({ group, heardMs }) =>
-      nowMs - heardMs > (machine.group(group)?.settings.leaseMs ?? 0)
-    );
-    return this.isDue ||= isSilent ||
-      machine.list().some((group) => nowMs - this.orphansSinceMs(group) > group.settings.leaseMs);
+    this.lowerFormerLeases(nowMs);
+    return this.isDue ||= [...workers.all()].some((worker) => this.isSilent(worker, nowMs)) ||
+      machine.list().some((group) => nowMs - this.orphansSinceMs(group) > longestLeaseMs(group));
+  }
+
+  /** Whether the worker's shortest lease has expired. */
+  private isSilent({ group, heardMs, leaseMs }: Worker, nowMs: number): boolean {
+    const settings = this.options.machine.group(group)?.settings;
+    return nowMs - heardMs > (settings === undefined ? 0 : leaseMs ?? settings.leaseMs);
+  }
+
+  /** Spares the next coordinator the wait for a lease length that no running job has any more. */
+  private lowerFormerLeases(nowMs: number): void {
+    if (nowMs - this.formerLeasesCheckedMs < FORMER_LEASE_CHECK_MS) return;
+    this.formerLeasesCheckedMs = nowMs;
+    const { machine, workers, run } = this.options;
+    for (const group of machine.list()) {
+      if (group.formerLeaseMs === 0) continue;
+      const leaseMs = Math.max(group.settings.leaseMs, workers.longestLeaseMs(group.name));
+      if (leaseMs >= group.formerLeaseMs) continue;
+      // A job that no worker has claimed from this coordinator may have the former length.
+      if (this.orphansSinceMs(group) < Infinity && !this.unclaimed(group).next().done) continue;
+      // If the entry is lost, the next check proposes it again.
+      run({ kind: "lower_longest_lease", group: group.name, leaseMs }).catch(() => {});
+    }
   }
 
   /** Makes the jobs of expired leases wait again. */
@@ -56,10 +81,9 @@ export class Lapses {
     const { machine, workers, logger } = this.options;
     const nowMs = this.awake();
     for (const worker of [...workers.all()]) {
+      if (!this.isSilent(worker, nowMs)) continue;
       const group = machine.group(worker.group);
-      const leaseMs = group?.settings.leaseMs ?? 0;
-      if (nowMs - worker.heardMs <= leaseMs) continue;
-      const held = workers.remove(worker);
+      const held = workers.expire(worker, group === undefined ? Infinity : nowMs - worker.heardMs);
       if (held.length === 0 || group === undefined) continue;
       logger.info("a worker is silent: its jobs wait for others", {
         group: worker.group,
@@ -94,15 +118,21 @@ export class Lapses {
 
   /** Jobs that no worker has claimed since this leader began, or since an entry got lost. */
   private collectOrphans(group: WorkGroup, nowMs: number, changes: LaneChanges): void {
-    if (nowMs - this.orphansSinceMs(group) <= group.settings.leaseMs) return;
+    if (nowMs - this.orphansSinceMs(group) <= longestLeaseMs(group)) return;
     this.orphans.set(group.name, null);
+    for (const { lane, offset } of this.unclaimed(group)) {
+      this.giveBack(group, lane, offset, changes);
+    }
+  }
+
+  /** The running jobs of the group that no known worker holds. */
+  private *unclaimed(group: WorkGroup): Generator<{ lane: number; offset: number }, void, void> {
     for (const { number: lane, table } of group.lanes.values()) {
       if (table.count("taken") === 0) continue;
       for (const { from, to, state } of table.list()) {
         if (state !== "taken") continue;
         for (let offset = from; offset < to; offset += 1) {
-          const isHeld = this.options.workers.isHeld({ lane, offset });
-          if (!isHeld) this.giveBack(group, lane, offset, changes);
+          if (!this.options.workers.isHeld({ lane, offset })) yield { lane, offset };
         }
       }
     }

@@ -6,7 +6,7 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf } from "../../base/levels.ts";
+import { levelOf, THIRD_LEVEL } from "../../base/levels.ts";
 import { mixOf } from "../../base/mix.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
@@ -23,6 +23,8 @@ import { STATES, WorkTable } from "./work_table.ts";
 const SNAPSHOT_VERSION = 1;
 /** The version, and the state. */
 const SNAPSHOT_FIELDS = 2;
+/** A work group remembers this many names of deleted topics, and forgets the oldest first. */
+const MAX_DELETED_TOPICS = 1_000;
 
 /** A group's work in one partition. */
 export interface Lane {
@@ -39,8 +41,20 @@ export interface WorkGroup {
   readonly name: string;
   readonly createdAtMs: number;
   readonly settings: WorkSettings;
+  /**
+   * A lease length that the group had before its lease was shortened, and that running jobs may still
+   * have; 0 if there is none. A new coordinator does not know what each worker was told.
+   */
+  readonly formerLeaseMs: number;
+  /** Topics that were deleted while the group consumed them; null if there are none. */
+  readonly deletedTopics: readonly string[] | null;
   /** By the partition's group id. */
   readonly lanes: ReadonlyMap<string, Lane>;
+}
+
+/** The longest lease that a running job of the group may have. */
+export function longestLeaseMs({ settings, formerLeaseMs }: WorkGroup): number {
+  return Math.max(settings.leaseMs, formerLeaseMs);
 }
 
 export class GroupMachine implements StateMachine {
@@ -222,12 +236,10 @@ export class GroupMachine implements StateMachine {
   private change(command: HomeCommand, context: ApplyContext): void {
     const { timeMs } = context;
     switch (command.kind) {
-      case "set_group": {
-        const { group: name, settings } = command;
-        const { createdAtMs = timeMs, lanes = new Map() } = this.groups.get(name) ?? {};
-        this.groups.set(name, { name, createdAtMs, settings, lanes });
-        return;
-      }
+      case "set_group":
+        return this.setGroup(command, context);
+      case "lower_longest_lease":
+        return this.lowerLongestLease(command, context);
       case "begin":
         for (const { offset, ...place } of command.partitions) {
           this.newLane({ ...place, group: command.group, table: WorkTable.beginAt(offset) });
@@ -262,7 +274,9 @@ export class GroupMachine implements StateMachine {
       case "forget": {
         const gone = new Set(command.groupIds);
         for (const lane of [...this.lanes.values()]) {
-          if (gone.has(lane.groupId)) this.removeLane(lane);
+          if (!gone.has(lane.groupId)) continue;
+          this.removeLane(lane);
+          if (levelOf(context) >= THIRD_LEVEL) this.rememberDeletedTopic(lane);
         }
         return this.positions.forget(command.groupIds);
       }
@@ -285,11 +299,48 @@ export class GroupMachine implements StateMachine {
     }
   }
 
+  private setGroup({ group: name, settings }: CommandOf<"set_group">, context: ApplyContext): void {
+    const before = this.groups.get(name);
+    const { createdAtMs = context.timeMs, lanes = new Map(), deletedTopics = null } = before ?? {};
+    const isKept = before !== undefined && levelOf(context) >= THIRD_LEVEL;
+    const longestMs = isKept ? longestLeaseMs(before) : 0;
+    const formerLeaseMs = longestMs > settings.leaseMs ? longestMs : 0;
+    this.groups.set(name, { name, createdAtMs, settings, formerLeaseMs, deletedTopics, lanes });
+  }
+
+  private lowerLongestLease(
+    { group: name, leaseMs }: CommandOf<"lower_longest_lease">,
+    context: ApplyContext,
+  ): void {
+    if (levelOf(context) < THIRD_LEVEL) {
+      throw new TrilogError("malformed", "Cannot decode command of groups: its kind is unknown");
+    }
+    const group = this.groups.get(name);
+    if (group === undefined || leaseMs >= group.formerLeaseMs) return;
+    const formerLeaseMs = leaseMs > group.settings.leaseMs ? leaseMs : 0;
+    this.groups.set(name, { ...group, formerLeaseMs });
+  }
+
+  private rememberDeletedTopic({ group: name, topic }: Lane): void {
+    const group = this.groups.get(name)!;
+    const known = group.deletedTopics ?? [];
+    // The group may already consume a new topic of that name.
+    if (known.includes(topic) || group.lanes.values().some((lane) => lane.topic === topic)) return;
+    this.groups.set(name, {
+      ...group,
+      deletedTopics: [...known, topic].slice(-MAX_DELETED_TOPICS),
+    });
+  }
+
   /** Does nothing where there is no such group, or where it has the partition. */
   private newLane(lane: Omit<Lane, "number">): void {
     if (this.groups.get(lane.group)?.lanes.has(lane.groupId) !== false) return;
     this.addLane({ ...lane, number: this.nextLane });
     this.nextLane += 1;
+    const group = this.groups.get(lane.group)!;
+    if (!group.deletedTopics?.includes(lane.topic)) return;
+    const others = group.deletedTopics.filter((topic) => topic !== lane.topic);
+    this.groups.set(group.name, { ...group, deletedTopics: others.length > 0 ? others : null });
   }
 
   private addLane(lane: Lane): void {
@@ -316,6 +367,8 @@ const state = t.record({
       groupId: t.token,
       table: t.packed,
     })),
+    formerLeaseMs: t.since(THIRD_LEVEL, t.whole, 0),
+    deletedTopics: t.since(THIRD_LEVEL, t.nullable(t.list(t.name)), null),
   })),
   positions: t.packed,
   members: t.packed,

@@ -66,7 +66,11 @@ export function fateOf(
   { settings, nowMs, pauseMs }: { settings: WorkSettings; nowMs: number; pauseMs: number | null },
 ): Pick<Change, "kind" | "delivery" | "untilMs"> | null {
   if (job === null || job.state === "finished") return null;
-  if (outcome === "done") return { kind: "finish", delivery: 0, untilMs: 0 };
+  if (outcome === "done") {
+    // Finishing the job would free its key while another worker still runs it.
+    const isRunElsewhere = settings.ordered && job.state === "taken" && job.mark !== delivery;
+    return isRunElsewhere ? null : { kind: "finish", delivery: 0, untilMs: 0 };
+  }
   if (job.state !== "taken" || job.mark !== delivery) return null;
   const isLast = outcome === "retry" && job.tries > settings.retries;
   if (outcome === "reject" || isLast) return { kind: "reject", delivery, untilMs: 0 };

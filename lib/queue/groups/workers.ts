@@ -2,6 +2,9 @@
  * Which worker has which jobs, as far as this leader knows. Leases are here and not in the log, so that
  * to renew one writes nothing. A new leader gives all jobs that are out a whole new lease: workers
  * that live report what they hold, the other leases expire.
+ *
+ * A lease keeps the length that its worker was told, because the worker renews by that length. A
+ * shorter setting applies to a running job only when the worker renews that job.
  */
 
 import type { BatchRecord } from "../batch/batch_reader.ts";
@@ -12,10 +15,14 @@ export interface Held extends Delivery {
   readonly sinceMs: number;
   /** Number of the worker's call that got it. */
   readonly turn: number;
+  /** The job is delivered again when its worker has been silent for this long. */
+  leaseMs: number;
 }
 
 export class Worker {
   heardMs = 0;
+  /** None of its jobs has a shorter lease. Null before the worker has been told a length. */
+  leaseMs: number | null = null;
   /** It has left the group: a call that still waits for jobs gets none. */
   hasLeft = false;
   /** By lane and offset. */
@@ -67,15 +74,55 @@ export class Workers {
   gives(
     receiver: Worker,
     { lane, offset, delivery }: Delivery,
-    sinceMs: number,
-    turn: number,
+    { sinceMs, turn, leaseMs }: Omit<Held, keyof Delivery>,
   ): void {
     const key = keyOf({ lane, offset });
     // Its lease begins when it gets them, however long it has waited.
     const worker = this.heard(receiver.id, sinceMs, () => receiver);
     this.owners.get(key)?.jobs.delete(key);
     this.owners.set(key, worker);
-    worker.jobs.set(key, { lane, offset, delivery, sinceMs, turn });
+    worker.jobs.set(key, { lane, offset, delivery, sinceMs, turn, leaseMs });
+    worker.leaseMs = Math.min(worker.leaseMs ?? leaseMs, leaseMs);
+  }
+
+  /**
+   * Records the lease length in a response. A longer one applies to all jobs of the worker, which may
+   * renew less often from now on. A shorter one applies only to the `renewed` jobs: HTTP clients and
+   * share consumers keep a deadline for each job.
+   */
+  tell(id: string, leaseMs: number, renewed: readonly Delivery[] = []): void {
+    const worker = this.workers.get(id);
+    if (worker === undefined) return;
+    if (leaseMs > (worker.leaseMs ?? 0)) {
+      for (const job of worker.jobs.values()) job.leaseMs = Math.max(job.leaseMs, leaseMs);
+    }
+    for (const one of renewed) {
+      const job = worker.jobs.get(keyOf(one));
+      if (job?.delivery === one.delivery) job.leaseMs = leaseMs;
+    }
+    worker.leaseMs = leaseMs;
+  }
+
+  /**
+   * Removes and returns the jobs whose leases are shorter than `silentMs`. A worker that is left
+   * without jobs is forgotten.
+   */
+  expire(worker: Worker, silentMs: number): Held[] {
+    const expired = [...worker.jobs.values()].filter(({ leaseMs }) => leaseMs < silentMs);
+    for (const job of expired) this.takes(job);
+    if (worker.jobs.size === 0) {
+      this.remove(worker);
+    } else {
+      const leases = worker.jobs.values().map(({ leaseMs }) => leaseMs);
+      worker.leaseMs = leases.reduce((shortest, leaseMs) => Math.min(shortest, leaseMs));
+    }
+    return expired;
+  }
+
+  /** The longest lease among the jobs that workers of the group hold; 0 if they hold none. */
+  longestLeaseMs(group: string): number {
+    const jobs = this.of(group).values().flatMap(({ jobs }) => jobs.values());
+    return jobs.reduce((longest, { leaseMs }) => Math.max(longest, leaseMs), 0);
   }
 
   /** No worker holds the job any more. */
@@ -95,10 +142,8 @@ export class Workers {
   }
 
   /** Forgets a worker that has gone, and the jobs that it had. */
-  remove(worker: Worker): Held[] {
-    const held = [...worker.jobs.values()];
-    for (const job of held) this.takes(job);
+  remove(worker: Worker): void {
+    for (const job of [...worker.jobs.values()]) this.takes(job);
     this.workers.delete(worker.id);
-    return held;
   }
 }

@@ -79,6 +79,7 @@ export const kafkaError = {
   invalidRecordState: 121,
   shareSessionNotFound: 122,
   invalidShareSessionEpoch: 123,
+  fencedMemberEpoch: 110,
   unreleasedInstanceId: 111,
   unsupportedAssignor: 112,
   staleMemberEpoch: 113,

@@ -34,6 +34,7 @@ import {
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import {
   type Acquired,
+  applyRenewals,
   CLOSE,
   partKey,
   resultOf,
@@ -64,6 +65,10 @@ interface Member {
   readonly topics: readonly string[];
   /** What it was told last. */
   readonly assigned: string;
+  /** The epoch of that assignment. It rises whenever the assignment changes. */
+  readonly epoch: number;
+  /** The epoch in its last heartbeat. It is lower until a response with the assignment arrives. */
+  readonly previousEpoch: number;
 }
 
 export function shareHandlers(host: GroupsHost): Handlers {
@@ -102,14 +107,18 @@ function heartbeatHandler(host: GroupsHost): Handler<"ShareGroupHeartbeat"> {
     }
     const known = members.get(name);
     if (memberEpoch > 0 && known === undefined) return answer(kafkaError.unknownMemberId);
+    const isKnownEpoch = [0, known?.epoch, known?.previousEpoch].includes(memberEpoch);
+    if (!isKnownEpoch) return answer(kafkaError.fencedMemberEpoch);
     const topics = subscribedTopicNames ?? known?.topics;
     if (topics === undefined) return answer(kafkaError.invalidRequest);
     if (!mayConsume(context, topics)) return answer(kafkaError.topicAuthorizationFailed);
     const topicPartitions = await assignmentOf(topics);
     const assigned = JSON.stringify(topicPartitions);
-    members.set(name, { topics, assigned });
-    const isNews = memberEpoch === 0 || known?.assigned !== assigned;
-    return answer(kafkaError.none, 1, isNews ? { topicPartitions } : null);
+    const epoch = (known?.epoch ?? 0) + (known?.assigned === assigned ? 0 : 1);
+    members.set(name, { topics, assigned, epoch, previousEpoch: memberEpoch });
+    // A member names its topics again after an error, and may have been at another broker meanwhile.
+    const isNews = memberEpoch !== epoch || subscribedTopicNames !== null;
+    return answer(kafkaError.none, epoch, isNews ? { topicPartitions } : null);
   };
 }
 type Assigned = KafkaResponse<"ShareGroupHeartbeat">["assignment"];
@@ -201,7 +210,11 @@ class Sharing {
       for (const key of codes.keys()) {
         if (!present.has(topicIdIn(key))) codes.set(key, kafkaError.unknownTopicId);
       }
-      await this.ask(session, group, { ...NO_JOBS, results, held }, context);
+      const answer = await this.ask(session, group, { ...NO_JOBS, results, held }, context);
+      if (answer !== null) {
+        const lost = applyRenewals(session, renewed, answer, nowMs);
+        for (const key of lost) codes.set(key, kafkaError.invalidRecordState);
+      }
     } catch (thrown) {
       session.unsent.push(...results);
       for (const key of codes.keys()) codes.set(key, kafkaErrorOf(thrown));

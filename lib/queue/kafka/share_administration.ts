@@ -21,7 +21,7 @@ import { outcomeOf, resultOf } from "./outcomes.ts";
 import { NO_UUID } from "./schema.ts";
 import { changeShareGroup, requireName } from "./share_settings.ts";
 
-/** The only epoch: a member may have every partition, so nothing is ever assigned anew. */
+/** The epoch that descriptions show: every member has every partition, so the group never rebalances. */
 const EPOCH = 1;
 
 export function shareAdministrationHandlers(host: GroupsHost): Handlers {

@@ -3,7 +3,7 @@
  * messages that it was given and has not acknowledged. It ends with the connection.
  */
 
-import type { Delivery, Outcome, WorkResult } from "../protocol/work.ts";
+import type { Delivery, Outcome, WorkAnswer, WorkResult } from "../protocol/work.ts";
 import type { KafkaPeer } from "./dispatcher.ts";
 import { kafkaError } from "./error_codes.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
@@ -69,6 +69,33 @@ export function takeLapsed(
     }
   }
   return lapsed;
+}
+
+/**
+ * Gives renewed locks the duration in the coordinator's response, which the member is told too. Drops
+ * the locks that the coordinator refused to renew, and returns the keys of their partitions.
+ */
+export function applyRenewals(
+  { acquired }: ShareSession,
+  renewed: readonly Delivery[],
+  { leaseMs, lost }: WorkAnswer,
+  nowMs: number,
+): Set<string> {
+  const refused = new Set<string>();
+  if (renewed.length === 0) return refused;
+  const idOf = ({ lane, offset }: Delivery) => `${lane}/${offset}`;
+  const [renewedIds, lostIds] = [renewed, lost].map((list) => new Set(list.map(idOf)));
+  for (const [key, messages] of acquired) {
+    for (const [offset, { delivery }] of messages) {
+      if (lostIds.has(idOf(delivery))) {
+        messages.delete(offset);
+        refused.add(key);
+      } else if (renewedIds.has(idOf(delivery))) {
+        messages.set(offset, { delivery, untilMs: nowMs + leaseMs });
+      }
+    }
+  }
+  return refused;
 }
 
 export class ShareSessions {

@@ -35,7 +35,7 @@ const shareSettings: Readonly<Record<string, ShareSetting>> = {
   "share.auto.offset.reset": {
     type: SettingType.text,
     byDefault: "latest",
-    documentation: "Where the group begins in a partition that is new to it: earliest or latest.",
+    documentation: "Where the group begins in a topic that is new to it: earliest or latest.",
     values: /^(earliest|latest)$/,
     wanted: (value) => ({ begins: value === "earliest" ? value : "latest" }),
     shown: ({ begins }) => begins,

@@ -48,7 +48,7 @@ export const workSettings = t.record({
   deadLetters: t.nullable(t.name),
   /** Later jobs of a key wait while one of them is out, or waits for a retry. */
   ordered: t.flag,
-  /** Where it begins in partitions that are new to it; null: as the worker asks that comes first. */
+  /** Where it begins in topics that are new to it; null: as the worker asks that comes first. */
   begins: t.nullable(t.word("earliest", "latest")),
 });
 export type WorkSettings = t.Decoded<typeof workSettings>;
@@ -120,7 +120,7 @@ export const workMethod = method("groups.work", {
   topics: t.list(t.name),
   /** Only jobs of these partitions; null: of all that the topics have. */
   places: t.nullable(t.list(t.record({ topic: t.name, partition: t.whole }))),
-  /** Where a partition is new to the group, it begins behind the last message, not at the first. */
+  /** Where a topic is new to the group, it begins behind the last message, not at the first. */
   fromEnd: t.flag,
   /** They count in its first turn, and where there is no such group. */
   settings: wantedSettings,

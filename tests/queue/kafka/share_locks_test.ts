@@ -91,6 +91,36 @@ Deno.test("a lock ends though its member goes on fetching, unless it is renewed"
   assertEquals(await second.fetch(), [0, 2]);
 });
 
+Deno.test("a lock keeps its duration when the setting is shortened, although its member fetches", async () => {
+  const { member, set, world } = await shareWorld();
+  const [first, second] = [member("a"), member("b")];
+  assertEquals(await first.fetch(), [0, 1]);
+  await set("share.record.lock.duration.ms", "1000");
+  await first.fetch();
+  await world.run(20_000);
+  assertEquals(await second.fetch(), [0, null]);
+  assertEquals(await first.fetch(ACCEPT), [0, null]);
+});
+
+Deno.test("a renewed lock has the duration that the response names", async () => {
+  const { member, set, world } = await shareWorld();
+  await set("share.record.lock.duration.ms", "2000");
+  const { fetch } = member("a");
+  await fetch();
+  await set("share.record.lock.duration.ms", "30000");
+  await fetch(RENEW);
+  await world.run(20_000);
+  assertEquals(await fetch(ACCEPT), [0, null]);
+});
+
+Deno.test("a member learns that the coordinator refused to renew its lock", async () => {
+  const { member, world } = await shareWorld();
+  const { fetch } = member("a");
+  await fetch();
+  await world.settle(world.leader.order(world.machine.lanesOf("g")[0], "finish", 0, 1));
+  assertEquals(await fetch(RENEW), [kafkaError.invalidRecordState, null]);
+});
+
 Deno.test("the messages of a member whose connection ends go to others at once", async () => {
   const { member } = await shareWorld();
   const first = member("a");

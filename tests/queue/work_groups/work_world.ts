@@ -2,6 +2,7 @@
 
 import { utf8 } from "../../../lib/base/bytes.ts";
 import { sleep } from "../../../lib/base/clock.ts";
+import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { silentLogger } from "../../../lib/base/logger.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { BatchRecord } from "../../../lib/queue/batch/batch_reader.ts";
@@ -37,6 +38,10 @@ export class WorkWorld extends VirtualTime {
   /** Entries so far. */
   index = 0;
   term = 1;
+  /** The feature level of the entries. */
+  level: number = THIRD_LEVEL;
+  /** The number in the ids of the topic's partitions; a topic that is created again has another. */
+  topicNumber = 1;
   leader: Coordinator;
   /** What the next proposal meets: it is carried out, lost, or carried out without an answer. */
   fault: () => "none" | "lost" | "unanswered" = () => "none";
@@ -94,7 +99,12 @@ export class WorkWorld extends VirtualTime {
         const failed = new TrilogError("outcome_unknown", "Cannot say what became of it");
         if (isOver() || fault === "lost") throw failed;
         const index = this.index += 1;
-        const answer = machine.apply(command, { index, term, timeMs: stampMs() });
+        const answer = machine.apply(command, {
+          index,
+          term,
+          timeMs: stampMs(),
+          level: this.level,
+        });
         if (fault === "unanswered") throw failed;
         return { index, answer };
       },
@@ -103,7 +113,11 @@ export class WorkWorld extends VirtualTime {
           topic === "missing"
             ? Promise.reject(new TrilogError("no_such_topic", "Cannot find it: test"))
             : Promise.resolve(
-              this.topic.map((_, partition) => ({ topic, partition, groupId: `p/1/${partition}` })),
+              this.topic.map((_, partition) => ({
+                topic,
+                partition,
+                groupId: `p/${this.topicNumber}/${partition}`,
+              })),
             ),
         offset: ({ partition }, at) =>
           Promise.resolve(at === "latest" ? this.topic[partition].length : this.startOffset),
@@ -180,7 +194,7 @@ export class WorkWorld extends VirtualTime {
 
   /** An entry that the test makes; `term`: that of the leader who has decided it. */
   apply(command: HomeCommand, term = this.term) {
-    const context = { index: this.index += 1, term: this.term, timeMs: 0 };
+    const context = { index: this.index += 1, term: this.term, timeMs: 0, level: this.level };
     return this.machine.apply(encodeCommand(command, term), context);
   }
 

@@ -1,9 +1,10 @@
 /** Workers of the client library, at a home on virtual time. */
 
 import { assert, assertEquals } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { Worker } from "../../../lib/queue/client/worker.ts";
 import type { WorkAccess, WorkOptions } from "../../../lib/queue/client/work_options.ts";
-import type { WorkRequest } from "../../../lib/queue/protocol/work.ts";
+import { UNCHANGED_SETTINGS, type WorkRequest } from "../../../lib/queue/protocol/work.ts";
 import { filled, WorkWorld } from "./work_world.ts";
 
 function hire(world: WorkWorld, name: string, options: Partial<WorkOptions> = {}): Worker {
@@ -64,4 +65,35 @@ Deno.test("a batch is full from the first on, however long it takes", async () =
     await world.run(2_000);
     await world.settle(Promise.all(jobs.map((job) => job.done())));
   }
+});
+
+Deno.test("a running job stays with its worker when another worker shortens the lease", async () => {
+  for (const failsOver of [false, true]) {
+    const world = filled(1);
+    const job = await world.settle(hire(world, "a", { leaseMs: 60_000 }).next());
+    await world.run(3_000);
+    void hire(world, "b", { leaseMs: 1_000 }).next();
+    await world.run(500);
+    if (failsOver) world.newLeader();
+    await world.run(90_000);
+    assertEquals(world.table().at(0)?.tries, 1);
+    await world.settle(job!.done());
+  }
+});
+
+Deno.test("a worker repeats a renewal whose response was lost: it may have named a shorter lease", async () => {
+  const world = filled(1);
+  await world.settle(hire(world, "a", { leaseMs: 60_000 }).next());
+  await world.run(1_000);
+  await world.settle(
+    world.call("b", { turn: 1, settings: { ...UNCHANGED_SETTINGS, leaseMs: 1_000 } }),
+  );
+  const work = world.leader.work.bind(world.leader);
+  world.leader.work = async (...request) => {
+    world.leader.work = work;
+    await work(...request);
+    throw new TrilogError("unavailable", "Cannot get the response: test");
+  };
+  await world.run(60_000);
+  assertEquals(world.table().at(0)?.state, "taken");
 });

@@ -31,6 +31,7 @@ export class SimulatedWork {
       plan?.retries ?? 0,
       () => reference.wasRecovered(HOMES_TOPIC, HOME),
       () => this.termOfHome(),
+      plan?.ordered ?? false,
     );
     this.seats = numbered("w", plan?.workers ?? 0).map((name) =>
       new WorkerSeat(deployment, name, random.fork(), this.judge)

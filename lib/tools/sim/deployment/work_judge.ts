@@ -76,6 +76,8 @@ export class WorkJudge {
   private readonly leases = new Map<string, number>();
   /** Unanswered requests for jobs: the judge does not know which jobs they took. */
   private readonly unanswered = new Set<Call>();
+  /** The newest delivery of each key, by partition and key. */
+  private readonly lastOfKeys = new Map<string, Delivery>();
   deliveryCount = 0;
   /** Counts of the audited jobs that ran out of retries, and of the audited dead letters. */
   usedUp = 0;
@@ -90,6 +92,7 @@ export class WorkJudge {
     private readonly retries: number,
     private readonly homeWasRecovered: () => boolean,
     readonly termOfHome: () => number | null,
+    private readonly ordered = false,
   ) {}
 
   sent(call: Call): void {
@@ -111,7 +114,9 @@ export class WorkJudge {
       if (delivery === undefined) continue;
       delivery.wasInTime ||= !delivery.mayHaveExpired && nowMs < this.jobLeaseEndMs(delivery);
       const history = this.histories.get(jobIdOf(delivery.job))!;
-      if (result.outcome === "done") history.doneMs = Math.min(history.doneMs, nowMs);
+      // An ordered group ignores a late "done" while another worker runs the job.
+      const counts = result.outcome === "done" && (delivery.wasInTime || !this.ordered);
+      if (counts) history.doneMs = Math.min(history.doneMs, nowMs);
     }
     const isLate = nowMs >= this.leaseEndMs(worker);
     for (const delivery of isLate ? this.deliveries.values() : []) {
@@ -162,9 +167,25 @@ export class WorkJudge {
       renewedBy: call,
       mayHaveExpired: false,
     };
+    if (this.ordered && !this.homeWasRecovered()) this.requireFreeKey(delivery);
     history.deliveries.push(delivery);
     this.deliveries.set(deliveryKey(worker, job), delivery);
     this.deliveryCount += 1;
+  }
+
+  /** No job of a key is delivered while another worker runs one of that key under a valid lease. */
+  private requireFreeKey(delivery: Delivery): void {
+    const { job, worker, atMs } = delivery;
+    if (job.key === null) return;
+    const key = `${job.lane} ${hexOf(job.key)}`;
+    const last = this.lastOfKeys.get(key);
+    // A delayed response may deliver a job that is older than the last one.
+    if (last !== undefined && last.job.delivery > job.delivery) return;
+    this.lastOfKeys.set(key, delivery);
+    if (last === undefined || last.worker === worker) return;
+    const isRunning = last.outcome === null && !last.mayHaveExpired &&
+      atMs < this.jobLeaseEndMs(last);
+    demand(!isRunning, `${jobIdOf(job)} starts while ${last.worker} runs a job of its key`);
   }
 
   private leaseEndMs(worker: string): number {

@@ -15,8 +15,12 @@ const RETRIES = 2;
 /** A partition whose jobs workers get and finish at certain times. */
 class Story {
   term = 1;
-  readonly judge: WorkJudge = new WorkJudge(LEASE_MS, RETRIES, () => false, () => this.term);
+  readonly judge: WorkJudge;
   letters: DeadLetter[] | null = null;
+
+  constructor(ordered = false) {
+    this.judge = new WorkJudge(LEASE_MS, RETRIES, () => false, () => this.term, ordered);
+  }
 
   job(offset: number, delivery: number, more: Partial<WorkJob> = {}): WorkJob {
     const place = { topic: "t", partition: 0, lane: 1, offset, delivery };
@@ -130,4 +134,21 @@ Deno.test("a call that names no job renews it with the leader that gave it, and 
   };
   run(new Story(), 2);
   breaks("is with a and with b", (story) => run(story, 1));
+});
+
+Deno.test("in an ordered group a late done neither finishes a running job nor frees its key", () => {
+  const key = new Uint8Array([1]);
+  const afterLateDone = () => {
+    const story = new Story(true);
+    story.takes("a", 10, story.job(0, 1, { key }));
+    story.takes("b", 2_000, story.job(0, 2, { key, attempt: 2 }));
+    story.says("a", 2_100, story.job(0, 1), "done");
+    return story;
+  };
+  const retried = afterLateDone();
+  retried.says("b", 2_200, retried.job(0, 2), "retry");
+  retried.takes("c", 2_300, retried.job(0, 3, { key, attempt: 3 }));
+  const overlapping = afterLateDone();
+  const startNext = () => overlapping.takes("a", 2_200, overlapping.job(1, 3, { key }));
+  assertThrows(startNext, BrokenInvariant, "starts while b runs a job of its key");
 });

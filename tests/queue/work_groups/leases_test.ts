@@ -1,0 +1,160 @@
+/** Leases while a group's lease length changes, and the keys that running jobs of ordered groups hold. */
+
+import { assertEquals } from "@std/assert";
+import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
+import { UNCHANGED_SETTINGS, type WorkJob } from "../../../lib/queue/protocol/work.ts";
+import { ask, filled, resultOf, TAKE, WorkWorld } from "./work_world.ts";
+
+const LONG_MS = 20_000;
+const SHORT_MS = 2_000;
+/** A request for jobs that changes no setting. */
+const POLL = { ...TAKE, settings: UNCHANGED_SETTINGS };
+
+function setLease(world: WorkWorld, leaseMs: number): Promise<unknown> {
+  return ask(world, "admin", { topics: [], settings: { ...UNCHANGED_SETTINGS, leaseMs } });
+}
+
+function statesOf(world: WorkWorld, jobs: readonly WorkJob[]) {
+  return jobs.map(({ offset }) => world.table().at(offset)?.state ?? "finished");
+}
+
+function offsetsOf(jobs: readonly WorkJob[]): number[] {
+  return jobs.map(({ offset }) => offset);
+}
+
+Deno.test("a lease keeps the length that its worker was told, and new deliveries get the new one", async () => {
+  const world = filled(2, { leaseMs: LONG_MS });
+  const [old] = await ask(world, "a", { ...TAKE, room: 1 });
+  await setLease(world, SHORT_MS);
+  const [fresh] = await ask(world, "b", POLL);
+  await world.run(LONG_MS - 1_000);
+  assertEquals(statesOf(world, [old, fresh]), ["taken", "waiting"]);
+  await world.run(2_000);
+  assertEquals(statesOf(world, [old]), ["waiting"]);
+});
+
+Deno.test("a shorter lease applies only to the job that is renewed, as HTTP clients expect", async () => {
+  const world = filled(3, { leaseMs: LONG_MS });
+  const [done, renewed, untouched] = await ask(world, "a", TAKE);
+  await setLease(world, SHORT_MS);
+  await ask(world, "a", { results: [resultOf(done, "done")], held: [] });
+  assertEquals((await world.settle(world.call("a", { held: [renewed] }))).leaseMs, SHORT_MS);
+  await world.run(2 * SHORT_MS);
+  assertEquals(statesOf(world, [renewed, untouched]), ["waiting", "taken"]);
+  await world.run(LONG_MS);
+  assertEquals([statesOf(world, [untouched]), world.leader.workersOf("g")], [["waiting"], []]);
+});
+
+Deno.test("a longer lease in any response applies to all jobs of the worker", async () => {
+  const world = filled(2, { leaseMs: SHORT_MS });
+  const [done, running] = await ask(world, "a", TAKE);
+  await setLease(world, LONG_MS);
+  await ask(world, "a", { results: [resultOf(done, "done")] });
+  await world.run(LONG_MS - 1_000);
+  assertEquals(statesOf(world, [running]), ["taken"]);
+});
+
+Deno.test("a retried request is answered with the current lease length", async () => {
+  const world = filled(1, { leaseMs: LONG_MS });
+  const jobs = await ask(world, "a", TAKE);
+  await setLease(world, SHORT_MS);
+  await ask(world, "a", { held: jobs });
+  assertEquals(await world.settle(world.call("a", TAKE)), { jobs, leaseMs: SHORT_MS, lost: [] });
+});
+
+Deno.test("every new coordinator waits for the longest lease that a running job may have", async () => {
+  const world = filled(1, { leaseMs: LONG_MS });
+  const jobs = await ask(world, "a", TAKE);
+  await setLease(world, 2 * SHORT_MS);
+  await setLease(world, SHORT_MS);
+  for (const _ of [1, 2]) {
+    await world.run(3_000);
+    world.machine.restore(world.machine.snapshot());
+    world.newLeader();
+  }
+  await world.run(LONG_MS - 1_000);
+  assertEquals(statesOf(world, jobs), ["taken"]);
+  await world.run(2_000);
+  assertEquals(statesOf(world, jobs), ["waiting"]);
+});
+
+Deno.test("a group forgets a former lease length once no running job has it", async () => {
+  const world = filled(1, { leaseMs: LONG_MS });
+  const jobs = await ask(world, "a", TAKE);
+  await setLease(world, SHORT_MS);
+  await ask(world, "a", { held: jobs });
+  await world.run(1_500);
+  world.newLeader();
+  await world.run(SHORT_MS + 500);
+  assertEquals(statesOf(world, jobs), ["waiting"]);
+});
+
+Deno.test("below level 3 a group stores no former lease length", async () => {
+  const world = filled(1, { leaseMs: LONG_MS });
+  world.level = SECOND_LEVEL;
+  const jobs = await ask(world, "a", TAKE);
+  await setLease(world, SHORT_MS);
+  await world.run(2 * SHORT_MS);
+  assertEquals([statesOf(world, jobs), world.machine.group("g")!.formerLeaseMs], [["taken"], 0]);
+  assertEquals(world.apply({ kind: "lower_longest_lease", group: "g", leaseMs: 0 }), false);
+});
+
+/** An ordered group with two jobs of one key. */
+function twoOfOneKey(): WorkWorld {
+  const world = new WorkWorld({ ordered: true, leaseMs: 10_000, backoffMs: 0 });
+  for (const _ of [1, 2]) world.produce(0, "k");
+  return world;
+}
+
+Deno.test("a late done does not free a key while another worker runs the job", async () => {
+  for (const failsOver of [false, true]) {
+    const world = twoOfOneKey();
+    const [expired] = await ask(world, "paused", TAKE);
+    const [running] = await ask(world, "b", { ...TAKE, maxWaitMs: 20_000 });
+    assertEquals([running.offset, running.attempt], [0, 2]);
+    if (failsOver) world.newLeader();
+    assertEquals(
+      await ask(world, "paused", { ...TAKE, turn: 2, results: [resultOf(expired, "done")] }),
+      [],
+    );
+    const next = await ask(world, "b", { ...TAKE, turn: 2, results: [resultOf(running, "done")] });
+    assertEquals(offsetsOf(next), [1]);
+  }
+});
+
+Deno.test("a late done finishes a job of an ordered group that no worker runs", async () => {
+  const world = twoOfOneKey();
+  const [expired] = await ask(world, "paused", TAKE);
+  await world.run(11_000);
+  const next = await ask(world, "paused", {
+    ...TAKE,
+    turn: 2,
+    results: [resultOf(expired, "done")],
+  });
+  assertEquals(offsetsOf(next), [1]);
+});
+
+Deno.test("after failover a running job keeps its key against an earlier job that was revived", async () => {
+  const world = twoOfOneKey();
+  const [dead] = await ask(world, "a", TAKE);
+  const [running] = await ask(world, "a", {
+    ...TAKE,
+    turn: 2,
+    results: [resultOf(dead, "reject")],
+  });
+  await world.settle(world.leader.resolveDead("g", "revive"));
+  world.newLeader();
+  assertEquals(await ask(world, "b", TAKE), []);
+  await ask(world, "a", { results: [resultOf(running, "done")] });
+  assertEquals(offsetsOf(await ask(world, "b", { ...TAKE, turn: 2 })), [0]);
+});
+
+Deno.test("after failover a running job keeps its key although its message was removed", async () => {
+  const world = twoOfOneKey();
+  const [running] = await ask(world, "a", TAKE);
+  world.startOffset = 1;
+  world.newLeader();
+  assertEquals(await ask(world, "b", TAKE), []);
+  const next = await ask(world, "a", { ...TAKE, turn: 2, results: [resultOf(running, "done")] });
+  assertEquals(offsetsOf(next), [1]);
+});
