@@ -374,6 +374,7 @@ export class Consumer implements AsyncIterable<Message> {
   private consumed(grant: AssignedPartition): ConsumedPartition {
     const partition = new ConsumedPartition(this.access, grant, {
       ...this.settings,
+      from: grant.isAdded ? "earliest" : this.settings.from,
       group: this.group,
       member: this.member,
       signal: this.stopped.signal,

@@ -35,7 +35,10 @@ export interface Loss extends TopicPartition {
 
 /** Options of a consumer; all have defaults. */
 export interface ConsumerOptions {
-  /** Where to begin in partitions in which the group has committed nothing. Default `earliest`. */
+  /**
+   * Where to begin in partitions in which the group has committed nothing. Default `earliest`. A
+   * partition that was created after the group subscribed to its topic is read from its first message.
+   */
   readonly from?: "earliest" | "latest";
   /**
    * What to do where the group's next message is not there any more, because retention dropped it,

@@ -283,7 +283,7 @@ export class GroupMachine implements StateMachine {
       case "adopt":
         return this.positions.adopt(command);
       case "topics":
-        return this.members.learn(command);
+        return this.members.learn(command, levelOf(context));
       case "adopt_groups":
         this.members.adopt(command);
         return this.onMembers();

@@ -6,8 +6,9 @@
 
 import { Chores } from "../../base/chores.ts";
 import { CostlyAnswers } from "../../base/costly_answers.ts";
-import { TrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { Gatherer } from "../../base/gatherer.ts";
+import { FIRST_LEVEL, SECOND_LEVEL } from "../../base/levels.ts";
 import { isValidName } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { every, type Repeated, whileNeeded } from "../../base/periodic.ts";
@@ -172,7 +173,17 @@ export class MemberKeeper {
     requestId?: string,
   ): Promise<Answer> {
     const bytes = encodeChange(command, fields, requestId);
-    return decodeAnswer(command, await this.propose({ kind: "members", command: bytes }));
+    const answer = await this.propose({ kind: "members", command: bytes });
+    try {
+      return decodeAnswer(command, answer);
+    } catch (thrown) {
+      if (toTrilogError(thrown).code !== "malformed" || !needsThirdLevel(command, fields)) {
+        throw thrown;
+      }
+      // The broker that sent the request has heard of the level's rise before this one.
+      const reason = "its coordinator does not have the cluster's feature level yet; try again";
+      throw new TrilogError("unavailable", `Cannot change group: ${reason}`);
+    }
   }
 
   private propose(command: HomeCommand): Promise<Packable> {
@@ -269,4 +280,10 @@ export class MemberKeeper {
     this.retentionMs = retentionMs;
     this.reportedMs = clock.monotonicMs();
   }
+}
+
+function needsThirdLevel<Fields>(command: GroupCommand<Fields, unknown>, fields: Fields): boolean {
+  let isLater = (command.since ?? FIRST_LEVEL) > SECOND_LEVEL;
+  command.fields.encode(fields, SECOND_LEVEL, () => isLater = true);
+  return isLater;
 }

@@ -6,7 +6,7 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf } from "../../base/levels.ts";
+import { FIRST_LEVEL, levelOf, THIRD_LEVEL } from "../../base/levels.ts";
 import { mixOf } from "../../base/mix.ts";
 import { type Packable, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
@@ -18,6 +18,7 @@ import { GENERATIONS } from "../metadata/groups.ts";
 import { decodeMoved, encodeMoved } from "../metadata/moved_groups.ts";
 import { AnsweredRequests, storedRequest } from "../metadata/requests.ts";
 import { sortedValues } from "../metadata/state.ts";
+import { AddedPartitions, storedAddedPartitions } from "./added_partitions.ts";
 import type { CommandOf } from "./commands.ts";
 
 /** The member that all members of a Kafka group are to positions: any may commit for any other. */
@@ -50,6 +51,7 @@ export class HomeMembers implements GroupsState {
   version = 0;
   placementVersion = 0;
   private readonly places = new Map<string, { topic: GroupTopic; partition: number }>();
+  private readonly added = new AddedPartitions();
   private readonly granted = new WeakMap<ConsumerGroup, ReadonlyMap<string, GroupPartition>>();
 
   /** The next generation: it rises with each change of any group. */
@@ -62,7 +64,7 @@ export class HomeMembers implements GroupsState {
     try {
       const [requestId, name, fields] = unpack(bytes) as readonly [string, string, Packable];
       const command = commands.get(name);
-      if (command === undefined) {
+      if (command === undefined || (command.since ?? FIRST_LEVEL) > levelOf(context)) {
         throw new TrilogError("malformed", "Cannot change groups: there is no such command");
       }
       return this.requests.once(requestId, name, context.timeMs, () => {
@@ -75,8 +77,18 @@ export class HomeMembers implements GroupsState {
     }
   }
 
-  learn({ version, topics }: Pick<CommandOf<"topics">, "version" | "topics">): void {
+  learn(
+    { version, topics }: Pick<CommandOf<"topics">, "version" | "topics">,
+    level: number = FIRST_LEVEL,
+  ): void {
     if (version < this.version) return;
+    // The first record lists the old topics of imported groups, so none of its partitions is added.
+    if (level >= THIRD_LEVEL && this.version > 0) {
+      for (const { name, partitions } of topics) {
+        const before = idsOf(this.topics.get(name) ?? { name, partitions: [] });
+        this.added.topicChanged(name, before, partitions ?? [], this.groups.values());
+      }
+    }
     this.version = version;
     this.placementVersion += 1;
     for (const { name, partitions } of topics) {
@@ -125,6 +137,10 @@ export class HomeMembers implements GroupsState {
     return this.places.get(groupId);
   }
 
+  isAddedPartition(group: string, topic: string, partition: number): boolean {
+    return this.added.has(group, topic, partition);
+  }
+
   memberCount(group: string): number {
     const own = this.groups.get(group)?.members.length ?? 0;
     return own + (this.kafkaGroups.get(group)?.members.length ?? 0);
@@ -133,6 +149,7 @@ export class HomeMembers implements GroupsState {
   removeGroup(group: string): void {
     this.groups.delete(group);
     this.kafkaGroups.delete(group);
+    this.added.removeGroup(group);
   }
 
   /** Names of the groups that consume, or have consumed, the topic of this partition. */
@@ -188,6 +205,7 @@ export class HomeMembers implements GroupsState {
         encodeMoved(group, this.kafkaGroups.get(group.name) ?? null)
       ),
       requests: this.requests.stored(),
+      added: this.added.store(),
     });
   }
 
@@ -198,6 +216,7 @@ export class HomeMembers implements GroupsState {
     members.adopt({ ...stored, isFirst: true, isLast: stored.isWhole });
     members.epoch = stored.epoch;
     members.requests.load(stored.requests);
+    members.added.load(stored.added);
     return members;
   }
 }
@@ -215,4 +234,5 @@ const storedMembers = t.record({
   topics: t.list(t.record({ name: t.name, partitions: t.list(t.token) })),
   groups: t.list(t.binary),
   requests: t.list(storedRequest),
+  added: t.since(THIRD_LEVEL, storedAddedPartitions, null),
 });

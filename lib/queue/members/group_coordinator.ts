@@ -38,7 +38,7 @@ import {
   type Refusal,
   releaseMany,
 } from "../metadata/group_batches.ts";
-import type { ConsumerGroup } from "../metadata/group_records.ts";
+import type { ConsumerGroup, GroupMember } from "../metadata/group_records.ts";
 import { GroupLiveness } from "./group_liveness.ts";
 import { GroupMemory, MEMBER_BYTES } from "./group_memory.ts";
 import { GroupNews } from "./group_news.ts";
@@ -59,6 +59,7 @@ import {
   requireGroup,
   reserveGeneration,
   settleGroups,
+  suspendMember,
 } from "../metadata/groups.ts";
 
 export interface GroupCoordinatorOptions extends GroupContext {
@@ -98,6 +99,8 @@ export class GroupCoordinator {
   private readonly releases: Gatherer<ReleaseFields, null>;
   /** Placement version for which a group was found to divide all that there is. */
   private readonly settled = new WeakMap<ConsumerGroup, number>();
+  /** The highest generation that each member has named in a heartbeat to this coordinator. */
+  private readonly acknowledged = new WeakMap<GroupMember, number>();
   private readonly looks: Repeated;
   /** A command about silent members or changed topics. */
   private readonly duty: Chores;
@@ -221,13 +224,16 @@ export class GroupCoordinator {
     }
     this.requireRoom(request);
     await this.options.learn(request.topics);
-    const { returning, ...fields } = request;
-    const refusal = await this.joins.add({ fields, returning });
+    const { returning, exclusive = false, ...fields } = request;
+    const refusal = await this.joins.add({ fields, returning, exclusive });
     if (refusal !== null) {
       const { code, message, retryable } = refusal;
       throw new TrilogError(isErrorCode(code) ? code : "internal", message, { retryable });
     }
     this.liveness.heard(group, member, this.options.clock.monotonicMs());
+    // A member that joins again under its id starts without an assignment.
+    const joined = this.membersOf(group).find(({ id }) => id === member);
+    if (joined !== undefined) this.acknowledged.delete(joined);
     return { generation: this.options.machine.state.groups.get(group)?.generation ?? 0 };
   }
 
@@ -307,8 +313,18 @@ export class GroupCoordinator {
     leadership.require("take heartbeat");
     await this.requireRights(beat, call);
     this.requireMember(beat);
-    this.liveness.heard(beat.group, beat.member, clock.monotonicMs(), call.from);
-    await this.release(beat, released);
+    const { group, member, generation } = beat;
+    this.liveness.heard(group, member, clock.monotonicMs(), call.from);
+    // A heartbeat that was delayed past a newer one does not say what the member owns now.
+    if (this.isNewestHeartbeat(group, member, generation)) await this.release(beat, released);
+    if (beat.suspends) await leadership.run(suspendMember, { group, member });
+  }
+
+  private isNewestHeartbeat(group: string, id: string, generation: number): boolean {
+    const member = this.membersOf(group).find((one) => one.id === id)!;
+    if (generation < (this.acknowledged.get(member) ?? 0)) return false;
+    this.acknowledged.set(member, generation);
+    return true;
   }
 
   private async answerHeartbeat(beat: Heartbeat, call: Call): Promise<GroupAssignment> {
@@ -371,10 +387,14 @@ export class GroupCoordinator {
     return this.membersOf(group).some(({ id }) => id === member);
   }
 
-  private requireMember({ group: groupName, member, instance }: Heartbeat) {
+  private requireMember({ group: groupName, member, instance, suspends }: Heartbeat) {
     const group = this.options.machine.state.groups.get(groupName);
-    if (group !== undefined && this.isMember(groupName, member)) return group;
-    if (instance !== null && group?.members.some((other) => other.instance === instance)) {
+    const known = group?.members.find(({ id }) => id === member);
+    // A suspended member has to join again: another process may take its partitions at any moment.
+    if (known !== undefined && (suspends || !known.isSuspended)) return group!;
+    const isReplaced = known === undefined && instance !== null &&
+      group?.members.some((other) => other.instance === instance);
+    if (isReplaced) {
       const state = `another process is instance ${instance} of group ${groupName} now`;
       throw new TrilogError("fenced", `Cannot take heartbeat: ${state}`);
     }

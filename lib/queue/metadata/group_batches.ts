@@ -5,6 +5,7 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { command, decision } from "./command.ts";
 import type { GroupsState } from "./group_state.ts";
 import {
@@ -25,6 +26,8 @@ const joining = t.record({
   fields: joinFields,
   /** It was a member before: topics that were deleted meanwhile are no reason to refuse it. */
   returning: t.flag,
+  /** It is refused while a member that is not suspended has its instance. */
+  exclusive: t.since(THIRD_LEVEL, t.flag, false),
 });
 export type Joining = t.Decoded<typeof joining>;
 
@@ -49,9 +52,9 @@ export const joinMembers = command({
     for (const [name, together] of Map.groupBy(numbered, ({ fields }) => fields.group)) {
       const crowd = new Crowd(state, name, timeMs, divided);
       const members: number[] = [];
-      for (const { fields, returning, at } of together) {
+      for (const { fields, returning, exclusive, at } of together) {
         try {
-          if (crowd.admit(fields, returning)) members.push(at);
+          if (crowd.admit(fields, returning, exclusive)) members.push(at);
         } catch (thrown) {
           refuse(at, thrown);
         }

@@ -10,6 +10,7 @@ import {
   releasePartitions,
   reserveGeneration,
   settleGroups,
+  suspendMember,
 } from "./groups.ts";
 import {
   assignKafkaGroup,
@@ -24,6 +25,7 @@ export const groupCommands: readonly GroupCommand<any, any>[] = [
   leaveMembers,
   expelMany,
   releaseMany,
+  suspendMember,
   settleGroups,
   reserveGeneration,
   deleteGroup,

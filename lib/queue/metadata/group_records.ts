@@ -1,6 +1,7 @@
 /** MACHINE. What the managers keep of consumer groups. Committed offsets are in the partitions. */
 
 import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { strategy } from "../protocol/groups.ts";
 
 const fullMember = t.record({
@@ -14,6 +15,8 @@ const fullMember = t.record({
   joinedAtMs: t.whole,
   /** Name of its place in the group, which outlives a restart; null: it has none. */
   instance: t.nullable(t.name),
+  /** The static member has stopped, and its partitions wait for the next process of its instance. */
+  isSuspended: t.since(THIRD_LEVEL, t.flag, false),
 });
 export type GroupMember = t.Decoded<typeof fullMember>;
 /** Members had no instance at first. */

@@ -27,6 +27,11 @@ export interface GroupsView {
   partitionOf(
     groupId: string,
   ): { readonly topic: GroupTopic; readonly partition: number } | undefined;
+  /**
+   * Whether a partition was created after the group subscribed to its topic. Only coordinator
+   * partitions record this.
+   */
+  isAddedPartition?(group: string, topic: string, partition: number): boolean;
   /** How many members a consumer group has, whatever clients they are. */
   memberCount(group: string): number;
 }

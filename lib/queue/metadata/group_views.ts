@@ -30,7 +30,8 @@ export function assignmentView(
       const place = placeOf(state, partition);
       if (place === null) return [];
       const { born } = group;
-      return [{ groupId, generation, born, ...place, revoked: target !== member }];
+      const isAdded = state.isAddedPartition?.(group.name, place.topic, place.partition) ?? false;
+      return [{ groupId, generation, born, ...place, revoked: target !== member, isAdded }];
     }),
     pending: group.partitions.filter(({ owner, target }) => target === member && owner !== member)
       .length,

@@ -7,6 +7,7 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { assign } from "./assign.ts";
 import {
@@ -105,16 +106,21 @@ export class Crowd {
   }
 
   /**
-   * Takes a member in; false where it is one already. `returning`: its topics need not exist. Throws
-   * the refusal.
+   * Takes a member in; false where it is one already. `returning`: its topics need not exist.
+   * `exclusive`: it may replace only a suspended member of its instance. Throws the refusal.
    */
-  admit(fields: JoinFields, returning: boolean): boolean {
+  admit(fields: JoinFields, returning: boolean, exclusive = false): boolean {
     refuseImpossible(this.state, fields, returning);
     const { members: present } = this.group;
     const { member: id, client, sessionTimeoutMs, strategy, instance } = fields;
     const replaced = instance === null
       ? undefined
       : present.find((member) => member.instance === instance && member.id !== id);
+    if (exclusive && replaced?.isSuspended === false) {
+      const reason =
+        `member ${replaced.id} still uses instance ${instance}; stop that process first`;
+      throw new TrilogError("fenced", `Cannot join group ${fields.group}: ${reason}`);
+    }
     const before = present.find((member) => member.id === id);
     const leaving = [before, replaced].filter((member) => member !== undefined);
     const others = leaving.length === 0
@@ -122,9 +128,10 @@ export class Crowd {
       : present.filter((member) => !leaving.includes(member));
     const topics = [...new Set(fields.topics)].sort();
     this.refuseTooMany(others, fields, this.partitionsWith(topics, leaving));
-    if (before?.topics.join() === topics.join()) return false;
+    if (before?.topics.join() === topics.join() && !before.isSuspended) return false;
     const joinedAtMs = before?.joinedAtMs ?? this.timeMs;
-    const member: GroupMember = { id, client, topics, sessionTimeoutMs, joinedAtMs, instance };
+    const session = { sessionTimeoutMs, joinedAtMs, instance, isSuspended: false };
+    const member: GroupMember = { id, client, topics, ...session };
     const after = others.findIndex((other) => other.id > id);
     const members = others.toSpliced(after < 0 ? others.length : after, 0, member);
     this.group = { ...this.group, strategy, members };
@@ -232,6 +239,28 @@ export const leaveGroup = command({
   fields: groupMember,
   answer: groupGeneration,
   apply: (state: GroupsState, fields, { timeMs }) => removeMember(state, fields, timeMs),
+});
+
+/**
+ * A static member stops without leaving (member epoch -2 of KIP-848). It keeps its partitions until
+ * its session expires or another process joins under its instance. Those that it was asked to give up
+ * are released.
+ */
+export const suspendMember = command({
+  name: "groups.suspend_member",
+  since: THIRD_LEVEL,
+  fields: groupMember,
+  answer: t.record<Record<never, never>>({}),
+  apply(state: GroupsState, { group: name, member }, { timeMs }) {
+    const group = requireGroup(state, "leave", name);
+    const members = group.members.map((one) =>
+      one.id === member ? { ...one, isSuspended: true } : one
+    );
+    state.groups.set(name, { ...group, members });
+    const partitions = group.partitions.filter(({ target }) => target !== member);
+    release(state, [{ group: name, member, partitions }], timeMs);
+    return {};
+  },
 });
 
 /**

@@ -5,11 +5,13 @@
  */
 
 import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { questionMethod } from "./metadata.ts";
 import {
   type AnswerOf,
   commandMethod,
   memberFields,
+  type Method,
   method,
   partitionFields,
   readMethod,
@@ -23,6 +25,14 @@ import {
 export type AssignmentStrategy = "range" | "round_robin";
 export const strategy: t.Codec<AssignmentStrategy> = t.word("range", "round_robin");
 
+/** Lets callers omit the last field of a request, which came with a later level and has a default. */
+function withOptional<Request, Answer, Field extends keyof Request>(
+  _field: Field,
+  described: Method<Request, Answer>,
+): Method<Omit<Request, Field> & Partial<Pick<Request, Field>>, Answer> {
+  return described as never;
+}
+
 export const groupGeneration = t.record({ generation: t.whole });
 /** The group's number of changes so far, in a count that all groups share. */
 export type GroupGeneration = t.Decoded<typeof groupGeneration>;
@@ -31,24 +41,32 @@ export type GroupGeneration = t.Decoded<typeof groupGeneration>;
  * Joins, or subscribes to other topics. The member's name is its own choice at random and never
  * used again after it left or was expelled; so this may be repeated without harm.
  */
-export const joinGroupMethod = method("manager.join_group", {
-  ...memberFields,
-  /** For people: which program it is. */
-  client: t.label,
-  /** Up to `limits.homeTopics`; all must exist, unless it is `returning`. */
-  topics: t.list(t.name),
-  /** It was a member before, under another name: topics may have been deleted meanwhile. */
-  returning: t.flag,
-  /** Must be that of the other members. */
-  strategy,
-  /** A member not heard for this long is expelled; `limits.shortestSessionMs` and longer. */
-  sessionTimeoutMs: t.whole,
-  /**
-   * Name of a place in the group: the member takes over what the last member of that name has,
-   * and fences it. Null for none.
-   */
-  instance: t.nullable(t.name),
-}, groupGeneration);
+export const joinGroupMethod = withOptional(
+  "exclusive",
+  method("manager.join_group", {
+    ...memberFields,
+    /** For people: which program it is. */
+    client: t.label,
+    /** Up to `limits.homeTopics`; all must exist, unless it is `returning`. */
+    topics: t.list(t.name),
+    /** It was a member before, under another name: topics may have been deleted meanwhile. */
+    returning: t.flag,
+    /** Must be that of the other members. */
+    strategy,
+    /** A member not heard for this long is expelled; `limits.shortestSessionMs` and longer. */
+    sessionTimeoutMs: t.whole,
+    /**
+     * Name of a place in the group: the member takes over what the last member of that name has,
+     * and fences it. Null for none.
+     */
+    instance: t.nullable(t.name),
+    /**
+     * The join is refused with `fenced` unless the last member of that instance is suspended (KIP-848).
+     * Otherwise the join replaces even a running member.
+     */
+    exclusive: t.since(THIRD_LEVEL, t.flag, false),
+  }, groupGeneration),
+);
 export type JoinGroupRequest = RequestOf<typeof joinGroupMethod>;
 
 export const grantedPartition = t.record({ groupId: t.token, generation: t.whole });
@@ -59,32 +77,39 @@ export type GrantedPartition = t.Decoded<typeof grantedPartition>;
  * Refused with `no_such_member` where the member was expelled, and with `fenced` where another one
  * took its instance over: it has nothing any more.
  */
-export const groupHeartbeatMethod = method("manager.group_heartbeat", {
-  ...memberFields,
-  /** Generation of the newest assignment that the member has; 0 for none. */
-  generation: t.whole,
-  /** Partitions that it will not consume again under these generations. */
-  released: t.list(grantedPartition),
-  /** The answer may be held back this long while there is no newer assignment. */
-  maxWaitMs: t.whole,
-  /** What it joined under. */
-  instance: t.nullable(t.name),
-}, {
-  /** A member never replaces an assignment by an older one. */
-  generation: t.whole,
-  partitions: t.list(t.record({
-    groupId: t.token,
+export const groupHeartbeatMethod = withOptional(
+  "suspends",
+  method("manager.group_heartbeat", {
+    ...memberFields,
+    /** Generation of the newest assignment that the member has; 0 for none. */
     generation: t.whole,
-    /** Generation in which the group was made. */
-    born: t.whole,
-    topic: t.name,
-    partition: t.whole,
-    /** It goes to another member, once this one has released it. */
-    revoked: t.flag,
-  })),
-  /** Partitions that will be its own when their present owners have released them. */
-  pending: t.whole,
-});
+    /** Partitions that it will not consume again under these generations. */
+    released: t.list(grantedPartition),
+    /** The answer may be held back this long while there is no newer assignment. */
+    maxWaitMs: t.whole,
+    /** What it joined under. */
+    instance: t.nullable(t.name),
+    /** This is the last heartbeat of a static member that stops: it releases its instance. */
+    suspends: t.since(THIRD_LEVEL, t.flag, false),
+  }, {
+    /** A member never replaces an assignment by an older one. */
+    generation: t.whole,
+    partitions: t.list(t.record({
+      groupId: t.token,
+      generation: t.whole,
+      /** Generation in which the group was made. */
+      born: t.whole,
+      topic: t.name,
+      partition: t.whole,
+      /** It goes to another member, once this one has released it. */
+      revoked: t.flag,
+      /** The partition was created after the group subscribed to its topic: all its messages are new. */
+      isAdded: t.since(THIRD_LEVEL, t.flag, false),
+    })),
+    /** Partitions that will be its own when their present owners have released them. */
+    pending: t.whole,
+  }),
+);
 export type GroupHeartbeatRequest = RequestOf<typeof groupHeartbeatMethod>;
 /** What a member may consume. */
 export type GroupAssignment = AnswerOf<typeof groupHeartbeatMethod>;

@@ -211,6 +211,7 @@ const samples: readonly Sample[] = [
       strategy: "round_robin",
       sessionTimeoutMs: 10_000,
       instance: "worker-3",
+      exclusive: true,
     },
     { generation: 17 },
   ),
@@ -222,6 +223,7 @@ const samples: readonly Sample[] = [
       released: [{ groupId: "p/42/0", generation: 3 }],
       maxWaitMs: 2_500,
       instance: null,
+      suspends: true,
     },
     {
       generation: 17,
@@ -231,6 +233,7 @@ const samples: readonly Sample[] = [
         topic: "logs",
         partition: 0,
         revoked: true,
+        isAdded: true,
         born: 2,
       }],
       pending: 2,

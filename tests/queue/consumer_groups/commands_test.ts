@@ -253,10 +253,10 @@ Deno.test("a crowd that joins together is divided once, and each is admitted or 
   const cluster = clusterWith(8, "a");
   const before = group(cluster).generation;
   const joins = [
-    { fields: joining("b"), returning: false },
-    { fields: joining("c", { topics: ["gone"] }), returning: false },
-    { fields: joining("d", { topics: ["gone", "t"] }), returning: true },
-    { fields: joining("e", { strategy: "round_robin" }), returning: false },
+    { fields: joining("b"), returning: false, exclusive: false },
+    { fields: joining("c", { topics: ["gone"] }), returning: false, exclusive: false },
+    { fields: joining("d", { topics: ["gone", "t"] }), returning: true, exclusive: false },
+    { fields: joining("e", { strategy: "round_robin" }), returning: false, exclusive: false },
   ];
   const { refusals } = cluster.run(joinMembers, { joins });
   const codes = refusals.map((refusal) => refusal?.code ?? null);
@@ -272,7 +272,11 @@ Deno.test("places that are taken over several times in a command go to the last 
   }
   assertEquals(ownersOf(cluster), "0:a@1 1:a@1 2:a@1>b 3:a@1>b");
   const joins = [["c", "one"], ["d", "two"], ["e", "one"], ["a", "two"]]
-    .map(([member, instance]) => ({ fields: joining(member, { instance }), returning: false }));
+    .map(([member, instance]) => ({
+      fields: joining(member, { instance }),
+      returning: false,
+      exclusive: false,
+    }));
   assertEquals(cluster.run(joinMembers, { joins }).refusals, [null, null, null, null]);
   assertEquals(ownersOf(cluster), "0:e@5 1:e@5 2:e@5>a 3:e@5>a");
   assertEquals(group(cluster).members.map(({ id }) => id), ["a", "e"]);
@@ -292,7 +296,11 @@ Deno.test("a crowd that leaves together is divided once, and to leave twice does
 
 Deno.test("a member that returns after one of its topics was deleted consumes the others, and the topic when it is made again", () => {
   const cluster = clusterWith(2);
-  const returns = { fields: joining("a", { topics: ["t", "u"] }), returning: true };
+  const returns = {
+    fields: joining("a", { topics: ["t", "u"] }),
+    returning: true,
+    exclusive: false,
+  };
   assertEquals(cluster.run(joinMembers, { joins: [returns] }).refusals, [null]);
   assertEquals(ownersOf(cluster), "0:a@1 1:a@1");
   cluster.createTopic("u", 1);
@@ -308,7 +316,7 @@ Deno.test("members of many groups that join together are judged by each other, a
     return Map.prototype.values.call(groups);
   };
   const joins = ["x", "y", "z"]
-    .map((name) => ({ fields: joining("a", { group: name }), returning: false }));
+    .map((name) => ({ fields: joining("a", { group: name }), returning: false, exclusive: false }));
   const { refusals } = cluster.run(joinMembers, { joins });
   const codes = refusals.map((refusal) => refusal?.code ?? null);
   assertEquals(codes, [null, null, "too_many_groups"]);
@@ -323,6 +331,7 @@ Deno.test("attack: thousands of members take one place of a large group after ea
   const joins = Array.from({ length: 8_000 }, (_, at) => ({
     fields: joining(`m${at}`, { topics, instance: "one" }),
     returning: false,
+    exclusive: false,
   }));
   const startMs = processorMs();
   cluster.run(joinMembers, { joins });
@@ -365,6 +374,7 @@ function draw(random: Prng, cluster: Cluster): [AnyCommand, unknown] {
           topics: random.pick([["t"], ["u"], ["t", "gone"]]),
         }),
         returning: random.chance(0.5),
+        exclusive: false,
       }));
       return [joinMembers, { joins }];
     }

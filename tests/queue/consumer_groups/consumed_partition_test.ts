@@ -29,7 +29,7 @@ async function seekAfter(turns: number, onBehind: "earliest" | "fail"): Promise<
     partitionRequest: (_topic, _partition, { name }, request) => answer(name, request),
   } as PartitionRequests;
   const grant = { topic: "t", partition: 0, groupId: "p/1/0", generation: 1, born: 1 };
-  const partition = new ConsumedPartition(access, { ...grant, revoked: false }, {
+  const partition = new ConsumedPartition(access, { ...grant, revoked: false, isAdded: false }, {
     ...consumerSettings({ onBehind, autoCommit: false }),
     group: "g",
     member: "m",

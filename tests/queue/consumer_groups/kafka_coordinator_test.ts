@@ -1,4 +1,5 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { sleep } from "../../../lib/base/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import {
@@ -343,6 +344,24 @@ Deno.test("of two members that take a place at once the later one has it", async
   members.managers.replicationMs = 100;
   await members.together([first.join(), second.join()]);
   assertEquals(await members.heartbeats(first, second), ["fenced_instance", "none"]);
+});
+
+Deno.test("of two processes that join a rebalance under one instance id, one is fenced", async () => {
+  using members = await KafkaMembers.start();
+  const slow = members.member("slow");
+  await members.together([slow.takePart()]);
+  const twins = ["a", "b"].map((id) => members.member(id, { instance: "one" }));
+  const joins = twins.map((twin) => twin.join());
+  await members.managers.pass(5_000);
+  const rejoins = async () => {
+    for (const _ of [1, 2, 3]) {
+      await slow.join();
+      await sleep(members.managers.clock, 2_500);
+    }
+  };
+  await members.together<unknown>([...joins, rejoins()]);
+  const refusals = await members.heartbeats(...twins);
+  assertEquals(refusals.filter((refusal) => refusal === "fenced_instance").length, 1);
 });
 
 Deno.test("fifty members that start at once share one generation within seconds", async () => {

@@ -5,12 +5,14 @@
  */
 
 import { toTrilogError } from "../../../base/errors.ts";
+import { THIRD_LEVEL } from "../../../base/levels.ts";
 import { isValidName } from "../../../base/limits.ts";
 import { RecentMap } from "../../../base/lru.ts";
 import {
   type AssignedPartition,
   type AssignmentStrategy,
   describeGroupMethod,
+  type GroupAssignment,
   type GroupDescription,
   groupHeartbeatMethod,
   joinGroupMethod,
@@ -53,9 +55,17 @@ interface Subscribed extends Subscription {
   readonly joined: string;
 }
 
+/** The last response that this broker sent to a member. It may not have arrived. */
+interface LastResponse {
+  readonly assigned: string;
+  readonly epoch: number;
+  /** The epoch in the request. The member keeps it if the response is lost, and never has a lower one. */
+  readonly previousEpoch: number;
+}
+
 /** The members that came to this broker, with the assignment that each was told last. */
 export class ConsumerMembers {
-  private readonly told = new RecentMap<string, string>(MOST_MEMBERS);
+  private readonly told = new RecentMap<string, LastResponse>(MOST_MEMBERS);
   /** Null: it was asked to say all again. */
   private readonly subscribed = new RecentMap<string, Subscribed | null>(MOST_MEMBERS);
   private readonly subscriptions: Subscriptions;
@@ -96,44 +106,80 @@ export class ConsumerMembers {
 
   private async take(beat: Heartbeat, context: RequestContext): Promise<Answer> {
     const { groupId: group, memberId: member, memberEpoch } = beat;
-    const { groups } = context.peer;
-    if (memberEpoch < JOINS) {
-      this.told.delete(`${member} ${group}`);
-      if (memberEpoch === LEAVES) {
-        this.subscribed.delete(`${member} ${group}`);
-        await groups.request(leaveGroupMethod, { group, member }, REQUEST_MS);
-      }
-      return answerTo(beat, kafkaError.none);
-    }
+    if (memberEpoch < JOINS) return await this.leave(beat, context);
     const refusal = await this.subscribe(beat, context);
     if (refusal !== null) return refusal;
-    const question = questionOf(beat);
-    let assigned = await groups.request(groupHeartbeatMethod, question, REQUEST_MS);
-    const ids = await this.host.topicIds.idsOf(topicsIn(assigned.partitions));
-    if (beat.topicPartitions !== null) {
-      const owned = new Set(
-        beat.topicPartitions.flatMap(({ topicId, partitions }) =>
-          partitions.map((partition) => `${topicId}/${partition}`)
-        ),
-      );
-      const released = assigned.partitions.filter(({ topic, partition, revoked }) =>
-        revoked && !owned.has(`${ids.get(topic)}/${partition}`)
-      );
-      if (released.length > 0) {
-        const release = { ...question, released };
-        assigned = await groups.request(groupHeartbeatMethod, release, REQUEST_MS);
-      }
+    const key = `${member} ${group}`;
+    const { groups } = context.peer;
+    const current = await groups.request(groupHeartbeatMethod, questionOf(beat), REQUEST_MS);
+    const known = memberEpoch === JOINS ? undefined : this.told.get(key);
+    if (memberEpoch > current.generation || memberEpoch < (known?.previousEpoch ?? 0)) {
+      const message = `Member epoch ${memberEpoch} is not that of ${member}; it has to join again.`;
+      return answerTo(beat, kafkaError.fencedMemberEpoch, message);
     }
-    const own = assigned.partitions.filter(({ topic, revoked }) => !revoked && ids.has(topic));
+    const { generation: epoch, partitions } = await this.release(beat, current, context);
+    const ids = await this.host.topicIds.idsOf(topicsIn(partitions));
+    const own = partitions.filter(({ topic, revoked }) => !revoked && ids.has(topic));
     const topicPartitions = [...Map.groupBy(own, ({ topic }) => topic)].map(([topic, places]) => ({
       topicId: ids.get(topic)!,
       partitions: places.map(({ partition }) => partition).sort((left, right) => left - right),
     }));
-    const told = JSON.stringify(topicPartitions);
-    const isNews = memberEpoch === JOINS || this.told.get(`${member} ${group}`) !== told;
-    this.told.set(`${member} ${group}`, told);
-    const assignment = isNews ? { topicPartitions } : null;
-    return { ...answerTo(beat, kafkaError.none), memberEpoch: assigned.generation, assignment };
+    const assigned = JSON.stringify(topicPartitions);
+    this.told.set(key, { assigned, epoch, previousEpoch: memberEpoch });
+    // With another epoch the member has missed the last response, or has been at another broker since.
+    const hasIt = known?.assigned === assigned && known.epoch === memberEpoch;
+    const assignment = hasIt && !isFullRequest(beat) ? null : { topicPartitions };
+    return { ...answerTo(beat, kafkaError.none), memberEpoch: epoch, assignment };
+  }
+
+  /** Releases the revoked partitions that the member does not own; returns its assignment afterwards. */
+  private async release(
+    beat: Heartbeat,
+    current: GroupAssignment,
+    { peer }: RequestContext,
+  ): Promise<GroupAssignment> {
+    const reported = beat.topicPartitions && new Set(
+      beat.topicPartitions.flatMap(({ topicId, partitions }) =>
+        partitions.map((partition) => `${topicId}/${partition}`)
+      ),
+    );
+    for (let assigned = current;;) {
+      const revoked = assigned.partitions.filter(({ revoked }) => revoked);
+      if (revoked.length === 0) return assigned;
+      const ids = await this.host.topicIds.idsOf(topicsIn(revoked));
+      // A member never reports giving up a partition that was revoked before it heard of the grant.
+      const released = revoked.filter(({ topic, partition, generation }) =>
+        reported === null
+          ? generation > beat.memberEpoch
+          : !reported.has(`${ids.get(topic)}/${partition}`)
+      );
+      if (released.length === 0) return assigned;
+      const release = { ...questionOf(beat), released };
+      const next = await peer.groups.request(groupHeartbeatMethod, release, REQUEST_MS);
+      if (next.generation === assigned.generation) return next;
+      assigned = next;
+    }
+  }
+
+  /** A member leaves the group, or a static member stops and releases its instance id. */
+  private async leave(beat: Heartbeat, { peer: { groups } }: RequestContext): Promise<Answer> {
+    const { groupId: group, memberId: member, memberEpoch } = beat;
+    this.told.delete(`${member} ${group}`);
+    // This request also refuses a static member that another one has replaced.
+    const suspension = { ...questionOf(beat), generation: 0, suspends: this.storesSuspensions };
+    if (beat.instanceId !== null) {
+      await groups.request(groupHeartbeatMethod, suspension, REQUEST_MS);
+    }
+    if (memberEpoch === LEAVES) {
+      this.subscribed.delete(`${member} ${group}`);
+      await groups.request(leaveGroupMethod, { group, member }, REQUEST_MS);
+    }
+    return answerTo(beat, kafkaError.none);
+  }
+
+  /** Below level 3 no coordinator knows whether a static member has stopped, so a newcomer replaces it. */
+  private get storesSuspensions(): boolean {
+    return (this.host.level?.() ?? THIRD_LEVEL) >= THIRD_LEVEL;
   }
 
   /** Null where the group knows what the member subscribes to now. */
@@ -191,17 +237,36 @@ export class ConsumerMembers {
       strategy,
       sessionTimeoutMs: SESSION_MS,
       instance,
+      exclusive: instance !== null && this.storesSuspensions,
     };
-    await context.peer.groups.request(joinGroupMethod, request, REQUEST_MS);
-    return null;
+    try {
+      await context.peer.groups.request(joinGroupMethod, request, REQUEST_MS);
+      return null;
+    } catch (thrown) {
+      const { code, message } = toTrilogError(thrown);
+      if (code !== "fenced") throw thrown;
+      return answerTo(beat, kafkaError.unreleasedInstanceId, message);
+    }
   }
 }
 
 /** A heartbeat that releases nothing, and is answered at once. */
-const QUESTION = { generation: 0, released: [], maxWaitMs: 0, instance: null } as const;
+const QUESTION = {
+  generation: 0,
+  released: [],
+  maxWaitMs: 0,
+  instance: null,
+} as const;
 
-function questionOf({ groupId: group, memberId: member, instanceId: instance }: Heartbeat) {
-  return { ...QUESTION, group, member, instance };
+function questionOf(beat: Heartbeat) {
+  const { groupId: group, memberId: member, instanceId: instance, memberEpoch: generation } = beat;
+  return { ...QUESTION, group, member, instance, generation };
+}
+
+/** A member sends all fields when it joins and after any error, and then needs its whole assignment. */
+function isFullRequest(beat: Heartbeat): boolean {
+  const hasSubscription = beat.subscribedTopicNames !== null || beat.subscribedTopicRegex !== null;
+  return hasSubscription && beat.rebalanceTimeoutMs !== -1 && beat.topicPartitions !== null;
 }
 
 function refusalOf(beat: Heartbeat): Answer | null {
@@ -210,7 +275,9 @@ function refusalOf(beat: Heartbeat): Answer | null {
     return answerTo(beat, kafkaError.unsupportedAssignor, "The assignors are uniform and range.");
   }
   const isMember = /^[!-~]{1,249}$/.test(beat.memberId) && beat.memberEpoch >= PAUSES;
-  const isPlace = beat.instanceId === null || isValidName(beat.instanceId);
+  const isPlace = beat.instanceId === null
+    ? beat.memberEpoch !== PAUSES
+    : isValidName(beat.instanceId);
   return isMember && isPlace ? null : answerTo(beat, kafkaError.invalidRequest);
 }
 
@@ -231,7 +298,7 @@ function codeOf(
     // A member that is none any more joins again.
     no_such_member: kafkaError.unknownMemberId,
     no_such_group: noGroup,
-    fenced: kafkaError.unreleasedInstanceId,
+    fenced: kafkaError.fencedInstanceId,
     too_many_groups: kafkaError.groupMaxSizeReached,
   });
 }

@@ -107,7 +107,7 @@ Deno.test("a consumer that was expelled, or replaced under its instance, is told
   const next = new JavaConsumer(world, "b", { instanceId: "place" });
   assertEquals((await next.reconcile()).length, 6);
   first.epoch = 1;
-  assertEquals((await first.beat()).errorCode, kafkaError.unreleasedInstanceId);
+  assertEquals((await first.beat()).errorCode, kafkaError.fencedInstanceId);
   await next.beat(-1);
   assertEquals((await next.beat(5)).errorCode, kafkaError.unknownMemberId);
   const other = new JavaConsumer(world, "c", { serverAssignor: "mine" });

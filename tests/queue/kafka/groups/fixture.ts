@@ -132,6 +132,7 @@ export class GroupsWorld {
       this.members.ask(method, request);
     return {
       clock: this.members.managers.clock,
+      level: () => this.members.managers.level,
       managers: { request },
       groups: { request, of: () => ({ request }) },
       topicIds: {

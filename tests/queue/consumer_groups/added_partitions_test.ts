@@ -1,0 +1,65 @@
+/** A consumer group that started at the end of a topic still reads all messages of later partitions. */
+
+import { assertEquals } from "@std/assert";
+import { textOf } from "../../../lib/base/bytes.ts";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { HomeMembers } from "../../../lib/queue/groups/members.ts";
+import { groupOf } from "../metadata/fixture.ts";
+import { GroupCluster } from "./group_cluster.ts";
+
+/** Runs a member that starts at the end for a few seconds; returns the values that it received. */
+async function consume(
+  { client, time }: GroupCluster,
+  meanwhile = async () => {},
+): Promise<string[]> {
+  const consumer = client.consumer("g", ["t"], { from: "latest" });
+  const values: string[] = [];
+  const reading = (async () => {
+    for await (const { value } of consumer) values.push(textOf(value!));
+  })();
+  await time.run(2_000);
+  await meanwhile();
+  await time.run(1_000);
+  await time.settle(Promise.all([consumer.stop(), reading]));
+  return values;
+}
+
+Deno.test("a group that starts at the end reads added partitions and a recreated topic completely", async () => {
+  const cluster = await GroupCluster.start(2);
+  for (const partition of [0, 1]) await cluster.produce(partition, "old");
+  const whileRunning = await consume(cluster, async () => {
+    await cluster.growTopic(3);
+    await cluster.produce(2, "added while a member runs");
+  });
+  assertEquals(whileRunning, ["added while a member runs"]);
+
+  await cluster.growTopic(4);
+  await cluster.produce(3, "added without members");
+  await cluster.failOver();
+  assertEquals(await consume(cluster), ["added without members"]);
+
+  await cluster.deleteTopic();
+  await cluster.createTopic(1);
+  await cluster.produce(0, "recreated");
+  assertEquals(await consume(cluster), ["recreated"]);
+});
+
+Deno.test("added partitions are recorded from level 3 on, survive a snapshot, and go with their group", () => {
+  const grown = (level: number) => {
+    const members = new HomeMembers();
+    members.groups.set("g", groupOf("g", ["a"], ["t"]));
+    members.groups.set("other", groupOf("other", ["a"], ["u"]));
+    for (const version of [1, 2, 3]) {
+      const partitions = ["p/1/0", "p/1/1", "p/1/2"].slice(0, version);
+      members.learn({ version, topics: [{ name: "t", partitions }] }, level);
+    }
+    return HomeMembers.restore(members.store());
+  };
+  const addedIn = (members: HomeMembers, group = "g") =>
+    [0, 1, 2].filter((partition) => members.isAddedPartition(group, "t", partition));
+  assertEquals(addedIn(grown(SECOND_LEVEL)), []);
+  const members = grown(THIRD_LEVEL);
+  assertEquals([addedIn(members), addedIn(members, "other")], [[1, 2], []]);
+  members.removeGroup("g");
+  assertEquals(addedIn(members), []);
+});

@@ -1,0 +1,78 @@
+/** A cluster on virtual time with a topic `t`, for tests of the group `g` across brokers and failovers. */
+
+import { raftGroup } from "../../../lib/queue/broker/hosting_notes.ts";
+import { homeOf } from "../../../lib/queue/client/homes.ts";
+import type { ApiName, Asked } from "../../../lib/queue/kafka/messages/mod.ts";
+import { RemoteConnection } from "../../../lib/queue/kafka/remote/connection.ts";
+import {
+  alterTopicMethod,
+  deleteTopicMethod,
+  HOMES_TOPIC,
+  openHomesMethod,
+} from "../../../lib/queue/protocol/mod.ts";
+import { VirtualCluster } from "../../virtual_cluster.ts";
+
+const REQUEST_MS = 20_000;
+
+export class GroupCluster {
+  private constructor(readonly time: VirtualCluster) {}
+
+  static async start(partitions: number): Promise<GroupCluster> {
+    const cluster = new GroupCluster(await VirtualCluster.start(1, { managers: 1 }));
+    await cluster.createTopic(partitions);
+    const { time, client } = cluster;
+    await time.settle(client.managers.request(openHomesMethod, { topics: ["t"] }, REQUEST_MS));
+    await time.run(2_000);
+    return cluster;
+  }
+
+  get client(): VirtualCluster["program"]["client"] {
+    return this.time.program.client;
+  }
+
+  async createTopic(partitions: number): Promise<void> {
+    await this.time.settle(this.time.createTopic("t", partitions, this.client.newRequestId()));
+  }
+
+  async deleteTopic(): Promise<void> {
+    const request = { requestId: this.client.newRequestId(), name: "t" };
+    await this.time.settle(this.client.managers.request(deleteTopicMethod, request, REQUEST_MS));
+  }
+
+  async growTopic(partitions: number): Promise<void> {
+    const request = {
+      requestId: this.client.newRequestId(),
+      name: "t",
+      partitions,
+      retentionBytes: null,
+      retentionMs: null,
+    };
+    await this.time.settle(this.client.managers.request(alterTopicMethod, request, REQUEST_MS));
+  }
+
+  async produce(partition: number, value: string): Promise<void> {
+    await this.time.settle(this.client.refresh());
+    await this.time.settle(this.client.producer().send("t", { value, partition }));
+  }
+
+  /** Kills the group's coordinator, and waits until its broker is back. */
+  async failOver(): Promise<void> {
+    const { deployment } = this.time;
+    const partition = deployment.metadata!.topics.get(HOMES_TOPIC)!.partitions[homeOf("g")];
+    deployment.crash(deployment.leader(raftGroup(partition))!.machine, "kill", 1_000);
+    await this.time.run(3_000);
+  }
+
+  /** Sends one request of Kafka's protocol to a broker, on a connection of its own. */
+  async kafka<Name extends ApiName>(name: Name, version: number, request: Asked<Name>, broker = 0) {
+    const { time } = this;
+    const { sockets, clock } = time.program;
+    const { address } = time.deployment.brokers[broker];
+    const connection = await time.settle(
+      RemoteConnection.open(address, sockets, clock, REQUEST_MS),
+    );
+    const response = await time.settle(connection.ask(name, version, request));
+    connection.close();
+    return response;
+  }
+}

@@ -1,0 +1,158 @@
+/** Heartbeats of KIP-848 and KIP-932 when responses are lost, requests are late, or instance ids collide. */
+
+import { assertEquals } from "@std/assert";
+import { kafkaError } from "../../../../lib/queue/kafka/error_codes.ts";
+import type { Asked } from "../../../../lib/queue/kafka/messages/mod.ts";
+import { GroupCluster } from "../../consumer_groups/group_cluster.ts";
+
+type Heartbeat = Asked<"ConsumerGroupHeartbeat">;
+type Assignment = {
+  readonly topicPartitions: readonly { readonly partitions: readonly number[] }[];
+};
+
+function partitionsIn(assignment: Assignment | null): number[] | null {
+  return assignment && assignment.topicPartitions.flatMap(({ partitions }) => [...partitions]);
+}
+
+/** A consumer whose heartbeats carry only the fields that a test names. */
+class Member {
+  epoch = 0;
+  broker = 0;
+  private topicId = "0".repeat(32);
+
+  constructor(
+    private readonly cluster: GroupCluster,
+    private readonly memberId: string,
+    private readonly instanceId: string | null = null,
+  ) {}
+
+  /** Returns the error code, or else the assigned partitions; null if the response has none. */
+  async beat(fields: Partial<Heartbeat> = {}): Promise<number | number[] | null> {
+    const { memberId, instanceId, epoch: memberEpoch } = this;
+    const request = {
+      ...{ groupId: "g", memberId, memberEpoch, instanceId, rackId: null, rebalanceTimeoutMs: -1 },
+      ...{ subscribedTopicNames: null, serverAssignor: null, topicPartitions: null, ...fields },
+    };
+    const response = await this.cluster.kafka("ConsumerGroupHeartbeat", 1, request, this.broker);
+    if (response.errorCode !== kafkaError.none) return response.errorCode;
+    this.epoch = response.memberEpoch;
+    this.topicId = response.assignment?.topicPartitions[0]?.topicId ?? this.topicId;
+    return partitionsIn(response.assignment);
+  }
+
+  /** The fields of a full request, which a client sends when it joins and after an error. */
+  full(partitions: number[]): Partial<Heartbeat> {
+    const topicPartitions = [{ topicId: this.topicId, partitions }];
+    return { rebalanceTimeoutMs: 30_000, subscribedTopicNames: ["t"], topicPartitions };
+  }
+
+  join() {
+    return this.beat({ ...this.full([]), memberEpoch: 0 });
+  }
+
+  /** Sends a heartbeat whose response never arrives. */
+  async loseResponse(): Promise<void> {
+    const { epoch } = this;
+    await this.beat();
+    this.epoch = epoch;
+  }
+}
+
+/** Member `a` owns partition 0, and member `b` has just left and freed partition 1. */
+async function afterLeave() {
+  const cluster = await GroupCluster.start(2);
+  const [a, b] = [new Member(cluster, "a"), new Member(cluster, "b")];
+  assertEquals([await a.join(), await b.join(), await a.beat()], [[0, 1], [], [0]]);
+  await a.beat(a.full([0]));
+  assertEquals([await a.beat(), await b.beat()], [null, [1]]);
+  await b.beat({ memberEpoch: -1 });
+  return { cluster, a };
+}
+
+Deno.test("an assignment is sent again until the member has its epoch, and for each full request", async () => {
+  const { a } = await afterLeave();
+  const previous = a.epoch;
+  for (const _ of [1, 2]) await a.loseResponse();
+  assertEquals([await a.beat(), await a.beat()], [[0, 1], null]);
+  assertEquals(await a.beat(a.full([0])), [0, 1]);
+  for (const memberEpoch of [previous, a.epoch + 1]) {
+    assertEquals(await a.beat({ memberEpoch }), kafkaError.fencedMemberEpoch);
+  }
+  assertEquals(await a.join(), [0, 1]);
+});
+
+Deno.test("a partition that is revoked before its owner has heard of it moves on", async () => {
+  const { cluster, a } = await afterLeave();
+  const c = new Member(cluster, "c");
+  assertEquals(await c.join(), []);
+  await a.beat();
+  assertEquals(await c.beat(), [1]);
+});
+
+Deno.test("a heartbeat that another broker has held back releases nothing that the member owns", async () => {
+  const { cluster, a } = await afterLeave();
+  const late = { ...a.full([0]), memberEpoch: a.epoch };
+  a.broker = 1;
+  assertEquals(await a.beat(late), [0, 1]);
+  await a.beat(a.full([0, 1]));
+  const c = new Member(cluster, "c");
+  await c.join();
+  await new Member(cluster, "a").beat(late);
+  assertEquals(await c.beat(), null);
+  // A member that joins again owns nothing, whatever epoch it had.
+  await a.join();
+  assertEquals(await c.beat(), [1]);
+});
+
+Deno.test("an instance id has one owner, and is released by epoch -2 across brokers and a failover", async () => {
+  const cluster = await GroupCluster.start(2);
+  const [first, second, third] = ["a", "b", "c"].map((id) => new Member(cluster, id, "i"));
+  second.broker = 1;
+  assertEquals(await first.join(), [0, 1]);
+  assertEquals(await first.join(), [0, 1], "the response to its join was lost");
+  assertEquals(await second.join(), kafkaError.unreleasedInstanceId);
+  const { epoch: memberEpoch } = first;
+  assertEquals([await first.beat({ memberEpoch: -2 }), first.epoch], [null, -2]);
+  assertEquals(await first.beat({ memberEpoch }), kafkaError.unknownMemberId);
+  await cluster.failOver();
+  assertEquals(await second.join(), [0, 1]);
+  for (const stale of [memberEpoch, -2, -1]) {
+    assertEquals(await first.beat({ memberEpoch: stale }), kafkaError.fencedInstanceId);
+  }
+  await cluster.failOver();
+  assertEquals(await third.join(), kafkaError.unreleasedInstanceId);
+});
+
+Deno.test("a static member that stops releases its revoked partitions, and may come back under its id", async () => {
+  const cluster = await GroupCluster.start(2);
+  const [a, b] = [new Member(cluster, "a", "i"), new Member(cluster, "b")];
+  assertEquals([await a.join(), await b.join()], [[0, 1], []]);
+  await a.beat({ memberEpoch: -2 });
+  assertEquals([await b.beat(), await a.join()], [[1], [0]]);
+  assertEquals(await new Member(cluster, "c", "i").join(), kafkaError.unreleasedInstanceId);
+  assertEquals(await b.beat({ memberEpoch: -2 }), kafkaError.invalidRequest);
+});
+
+Deno.test("a share consumer that misses the response with an added partition gets it again", async () => {
+  const cluster = await GroupCluster.start(1);
+  const beat = async (memberEpoch: number, subscribedTopicNames: string[] | null = null) => {
+    const request = {
+      groupId: "g",
+      memberId: "a",
+      memberEpoch,
+      rackId: null,
+      subscribedTopicNames,
+    };
+    const response = await cluster.kafka("ShareGroupHeartbeat", 1, request);
+    return response.errorCode || [response.memberEpoch, partitionsIn(response.assignment)];
+  };
+  assertEquals([await beat(0, ["t"]), await beat(1)], [[1, [0]], [1, null]]);
+  await cluster.growTopic(2);
+  await cluster.time.run(5_000);
+  // The first heartbeat makes the broker refresh its metadata.
+  await beat(1);
+  await cluster.time.run(1_000);
+  for (const _ of [1, 2]) assertEquals(await beat(1), [2, [0, 1]]);
+  assertEquals([await beat(2), await beat(2, ["t"])], [[2, null], [2, [0, 1]]]);
+  for (const epoch of [1, 3]) assertEquals(await beat(epoch), kafkaError.fencedMemberEpoch);
+});
