@@ -18,6 +18,7 @@ import { groupPageRoutes } from "../dashboard/group_page.ts";
 import { hostOf } from "../../server/cluster_api.ts";
 import { HttpService } from "../../server/http_service.ts";
 import { describeEntry } from "../../server/stored_commands.ts";
+import { refuseOtherKind } from "../launch/deno_directory_kind.ts";
 import { checkOwnPeer, processOptions, sharesWithHttp } from "../launch/deno_server_setup.ts";
 import type { AppCommand, AppContext } from "./app_command.ts";
 
@@ -38,6 +39,7 @@ export function nodeOptions(
   }
   const serverFlags = { ...flags, id: id!, listen: listen!, data: data!, logLevel };
   checkOwnPeer(`trilog ${app.program}`, { ...serverFlags, peers: peers! });
+  refuseOtherKind(app.program, serverFlags.data);
   const shares = sharesWithHttp(flags);
   return {
     ...processOptions(serverFlags, writeLog, shares),

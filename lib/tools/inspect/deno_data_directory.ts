@@ -44,27 +44,10 @@ export function existingDataDirectory(directory: string): Disk {
 }
 
 /** What `trilog server` has in its directory. */
-export const SERVER_PARTS = ["manager", "broker"];
+const SERVER_PARTS = ["manager", "broker"];
 
 function hasIdentity(directory: string): boolean {
   return existsSync(join(directory, IDENTITY_FILE));
-}
-
-/**
- * Throws `invalid_argument` where a directory has data of another program, in `others`, and none of its
- * own: it would begin empty beside them.
- */
-export function refuseDataOf(
-  program: string,
-  directory: string,
-  others: readonly string[],
-  own: readonly string[],
-): void {
-  const has = (parts: readonly string[]) =>
-    parts.some((part) => hasIdentity(join(directory, part)));
-  if (!has(others) || has(own)) return;
-  const state = `it has the data of ${program}; go on with that, or give another --data`;
-  throw new TrilogError("invalid_argument", `Cannot use ${directory}: ${state}`);
 }
 
 /**

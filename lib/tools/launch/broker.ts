@@ -8,6 +8,7 @@ import { starterEnded } from "../cli/children.ts";
 import type { Context } from "../cli/command.ts";
 import { nodeFlags } from "../cli/common_flags.ts";
 import { printError } from "../cli/terminal.ts";
+import { refuseOtherKind } from "./deno_directory_kind.ts";
 import { processOptions, sharesWithHttp } from "./deno_server_setup.ts";
 import {
   brokerFlags,
@@ -49,6 +50,7 @@ export const brokerCommandFlags = {
 export function runBroker(
   { flags, terminal, signal }: Context<typeof brokerCommandFlags>,
 ): Promise<number> {
+  refuseOtherKind("broker", flags.data);
   const addresses = {
     ...publicSettings("trilog broker", flags),
     siblings: parseSiblings(flags.siblings),

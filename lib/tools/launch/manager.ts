@@ -7,6 +7,7 @@ import { startManager } from "../../server/manager.ts";
 import type { Context } from "../cli/command.ts";
 import { nodeFlags } from "../cli/common_flags.ts";
 import { printError } from "../cli/terminal.ts";
+import { refuseOtherKind } from "./deno_directory_kind.ts";
 import { checkOwnPeer, processOptions, sharesWithHttp } from "./deno_server_setup.ts";
 import { httpAddressFlags, httpSettings, managerFlags, managerSettings } from "./server_flags.ts";
 import { serve } from "./serving.ts";
@@ -29,6 +30,7 @@ export function runManager(
   { flags, terminal, signal }: Context<typeof managerCommandFlags>,
 ): Promise<number> {
   checkOwnPeer("trilog manager", flags);
+  refuseOtherKind("manager", flags.data);
   const place = { directory: resolve(flags.data), http: flags.http ?? "" };
   const settings = { ...managerSettings("trilog manager", flags), place };
   const shares = sharesWithHttp(flags);

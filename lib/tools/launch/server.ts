@@ -14,7 +14,7 @@ import type { Context } from "../cli/command.ts";
 import { nodeFlags } from "../cli/common_flags.ts";
 import { passedOn } from "../cli/flags.ts";
 import { printError } from "../cli/terminal.ts";
-import { refuseDataOf, SERVER_PARTS } from "../inspect/deno_data_directory.ts";
+import { refuseOtherKind } from "./deno_directory_kind.ts";
 import { processOptions, serverDisk, sharesWithHttp } from "./deno_server_setup.ts";
 import {
   brokerFlags,
@@ -70,7 +70,7 @@ export function runServer(
   const { listen, advertise, join = [], rack = "", cores: count } = flags;
   const { publicAddress, publicListen } = publicSettings("trilog server", flags);
   checkAddresses(flags);
-  refuseDataOf("trilog up", flags.data, ["m1"], SERVER_PARTS);
+  refuseOtherKind("server", flags.data);
   const manager = managerSettings("trilog server", flags);
   const data = { manager: joinPath(flags.data, "manager"), broker: joinPath(flags.data, "broker") };
   const id = flags.id ?? storedName(data) ?? nameOfAddress(advertise ?? listen);

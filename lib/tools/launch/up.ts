@@ -11,14 +11,10 @@ import type { Context } from "../cli/command.ts";
 import { right, tableLines } from "../cli/table.ts";
 import { printError, printResult, type ResultOutput } from "../cli/terminal.ts";
 import { clientAccess } from "../credentials/caller.ts";
-import {
-  belongsToCluster,
-  refuseDataOf,
-  refuseRunningServers,
-  SERVER_PARTS,
-} from "../inspect/deno_data_directory.ts";
+import { belongsToCluster, refuseRunningServers } from "../inspect/deno_data_directory.ts";
 import { withManagers } from "../operations/managers_client.ts";
 import { passedFlags, type Plan, planCluster } from "./deno_cluster_plan.ts";
+import { refuseOtherKind } from "./deno_directory_kind.ts";
 import { LocalCluster, whenReady } from "./local_cluster.ts";
 
 export const upFlags = {
@@ -40,12 +36,12 @@ export async function runCluster(
   { flags, given, ...telling }: Context<typeof upFlags>,
 ): Promise<number> {
   const { json, terminal, signal } = telling;
+  refuseOtherKind("up", flags.data);
   const plan = planCluster(flags, given);
   const lock = new DenoDisk(flags.data).lock(LOCK_FILE);
   const cluster = new LocalCluster(terminal, flags.restart);
   try {
     refuseRunningServers(flags.data);
-    refuseDataOf("trilog server", flags.data, SERVER_PARTS, ["m1"]);
     const blank = plan.managers.filter(({ id }) => !belongsToCluster(join(flags.data, id)));
     const startedMs = systemClock.monotonicMs();
     const report = (text: string) => printError(terminal, text);
