@@ -50,7 +50,8 @@ export class VirtualCluster extends VirtualTime {
     const cluster = new VirtualCluster(seed, more);
     const { deployment } = cluster;
     deployment.start();
-    const areKnown = () => deployment.metadata?.brokers.size === deployment.brokers.length;
+    const { length } = deployment.brokers.filter(({ part }) => part !== "spare");
+    const areKnown = () => deployment.metadata?.brokers.size === length;
     await cluster.until("all brokers are registered", areKnown);
     return cluster;
   }

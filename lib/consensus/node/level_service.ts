@@ -9,6 +9,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { FIRST_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
+import { RunningTime } from "../../base/running_time.ts";
 import type { ServerProcess } from "../multiraft/process.ts";
 import { raise } from "../multiraft/raising.ts";
 import type { Replica } from "../multiraft/replica.ts";
@@ -58,8 +59,11 @@ export class LevelService {
   private raising = false;
   private lookedMs = -Infinity;
   private readonly afterMs: number;
+  /** The time for a downgrade must not run out while the cluster is paused. */
+  private readonly running: RunningTime;
 
   constructor(private readonly options: LevelServiceOptions) {
+    this.running = new RunningTime(options.clock);
     this.afterMs = options.afterMs ?? limits.levelMs;
   }
 
@@ -83,7 +87,7 @@ export class LevelService {
 
   /** Call it a few times a second. */
   tick(): void {
-    const nowMs = this.options.clock.monotonicMs();
+    const nowMs = this.running.nowMs();
     if (nowMs < this.lookedMs + LOOK_MS) return;
     this.lookedMs = nowMs;
     const replica = this.options.replica();
@@ -136,7 +140,7 @@ export class LevelService {
       ? []
       : participants.filter((one) => !one.connected || one.level < next);
     const { since } = this;
-    const waitedMs = since === null ? 0 : this.options.clock.monotonicMs() - since.ms;
+    const waitedMs = since === null ? 0 : this.running.nowMs() - since.ms;
     const inMs = common > level ? Math.max(0, Math.round(this.afterMs - waitedMs)) : null;
     return { level, next, missing, inMs };
   }

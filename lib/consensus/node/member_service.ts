@@ -7,6 +7,7 @@
 import { sleep } from "../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/msgpack.ts";
+import { RunningTime } from "../../base/running_time.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import type { Call } from "../net/rpc.ts";
 import { encodeMembership } from "../raft/membership.ts";
@@ -43,8 +44,11 @@ export class MemberService {
   /** When all were asked for a sign of life, by the name that is to be removed. */
   private readonly rollCallsMs = new Map<string, number>();
   private changing = false;
+  private readonly running: RunningTime;
 
-  constructor(private readonly options: MemberServiceOptions) {}
+  constructor(private readonly options: MemberServiceOptions) {
+    this.running = new RunningTime(options.clock);
+  }
 
   /**
    * Answers the membership when this node is the leader and has noted the request; throws
@@ -75,6 +79,7 @@ export class MemberService {
 
   /** Takes the next step towards the wanted places and votes; call it a few times a second. */
   tick(): void {
+    this.running.nowMs();
     const replica = this.options.replica();
     if (replica === null || !replica.isLeader) {
       this.requests.clear();
@@ -190,7 +195,8 @@ export class MemberService {
       nowMs: clock.monotonicMs(),
       stampMs: () => replica.stampMs(),
       isQuiescent: replica.quiescent,
-      awakeSinceMs: replica.awakeSinceMs,
+      // No member could be heard while this process was paused.
+      awakeSinceMs: Math.max(replica.awakeSinceMs, this.running.resumedAtMs()),
       invitations: invitations(),
     };
   }

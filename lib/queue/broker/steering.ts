@@ -298,11 +298,12 @@ export class Steering {
   /**
    * Leaves the process to messages and heartbeats for as long as it was kept from them, and longer
    * while they are late: groups that lose their leaders over it make more work than they save.
+   * `busyMs` is elapsed time, which includes any time for which the process was suspended.
    */
   private async pause(busyMs: number): Promise<void> {
     const { clock } = this.options;
     const endMs = clock.monotonicMs() + LONGEST_REST_MS;
-    for (let pauseMs = busyMs;;) {
+    for (let pauseMs = Math.min(busyMs, LONGEST_REST_MS);;) {
       const startMs = clock.monotonicMs();
       await sleep(clock, pauseMs);
       const nowMs = clock.monotonicMs();

@@ -73,6 +73,7 @@ export class Liveness {
    * the broker's process is gone. One not heard yet in this leadership is given the same time.
    */
   takeoverInMs(replicaId: string, sameAddress: boolean, nowMs: number): number {
+    this.noticePause(nowMs);
     const shortMs = 2 * this.settings.intervalMs;
     const longMs = Math.max(shortMs, this.settings.takeoverMs ?? limits.takeoverMs);
     const silentMs = nowMs - this.sinceMs(replicaId, nowMs);
@@ -96,9 +97,7 @@ export class Liveness {
     nowMs: number,
     counted: ReadonlyMap<string, number> = new Map(),
   ): Declarations {
-    if (this.judgedMs !== null && nowMs - this.judgedMs >= this.settings.timeToDeadMs / 2) {
-      this.reset();
-    }
+    this.noticePause(nowMs);
     this.judgedMs = nowMs;
     const dead: string[] = [];
     const alive: string[] = [];
@@ -132,6 +131,13 @@ export class Liveness {
       }
       return silentMs > usualMs && silentMs >= before + 1_000 ? [{ replicaId, silentMs }] : [];
     });
+  }
+
+  /** A request may arrive after a pause of this process before {@link judge} is called again. */
+  private noticePause(nowMs: number): void {
+    if (this.judgedMs !== null && nowMs - this.judgedMs >= this.settings.timeToDeadMs / 2) {
+      this.reset();
+    }
   }
 
   private sinceMs(replicaId: string, nowMs: number, countedMs = 0): number {

@@ -1,6 +1,7 @@
 /** What the leading manager moves by itself, and on an operator's wish; `upkeep.ts` plans it. */
 
 import { Chores } from "../../base/chores.ts";
+import { RunningTime } from "../../base/running_time.ts";
 import type { RebalanceAnswer } from "../protocol/mod.ts";
 import { rearrange, type Rearrangement } from "../metadata/moves.ts";
 import type { ServiceContext } from "./leadership.ts";
@@ -33,8 +34,9 @@ const THOUSAND_PAUSE_MS = 500;
 const MOVING_MS = 60_000;
 
 export class UpkeepService {
-  /** When each dead broker was first seen dead in this leadership. */
+  /** When each dead broker was first seen dead in this leadership, in running time. */
   private readonly deadMs = new Map<string, number>();
+  private readonly running: RunningTime;
   private wishedUntilMs = -Infinity;
   private readonly moving: Chores;
   private plannedMs = -Infinity;
@@ -43,6 +45,7 @@ export class UpkeepService {
   private room = { bytes: COPY_BYTES_TOGETHER, atMs: 0 };
 
   constructor(private readonly options: UpkeepServiceOptions) {
+    this.running = new RunningTime(options.clock);
     this.moving = new Chores(options.logger, "could not move replicas");
     options.leadership.onChange(() => {
       this.deadMs.clear();
@@ -93,23 +96,25 @@ export class UpkeepService {
     const { bytes, atMs } = this.room;
     const grown = bytes + (nowMs - atMs) * COPY_BYTES_PER_MS;
     this.room = { bytes: Math.min(COPY_BYTES_TOGETHER, grown), atMs: nowMs };
+    const runningMs = this.running.nowMs();
     return planUpkeep(machine.state, {
       sizeOf,
       roomBytes: this.room.bytes,
-      givenUp: (id) => nowMs - (this.deadMs.get(id) ?? nowMs) >= settings.replaceAfterMs,
+      givenUp: (id) => runningMs - (this.deadMs.get(id) ?? runningMs) >= settings.replaceAfterMs,
       rebalancing: nowMs < this.wishedUntilMs ? "all" : settings.rebalancing,
       atOnce,
     });
   }
 
   private noticeDead(): void {
-    const { machine: { state }, clock } = this.options;
+    const { state } = this.options.machine;
+    const runningMs = this.running.nowMs();
     const dead = new Set(
       state.sortedBrokers().filter(({ alive }) => !alive).map(({ replicaId }) => replicaId),
     );
     for (const id of this.deadMs.keys()) if (!dead.has(id)) this.deadMs.delete(id);
     for (const id of dead) {
-      if (!this.deadMs.has(id)) this.deadMs.set(id, clock.monotonicMs());
+      if (!this.deadMs.has(id)) this.deadMs.set(id, runningMs);
     }
   }
 }

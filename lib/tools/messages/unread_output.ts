@@ -7,6 +7,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { every } from "../../base/periodic.ts";
 import { systemClock } from "../../base/system_clock.ts";
+import { RunningTime } from "../../base/running_time.ts";
 import type { Client } from "../../queue/client/client.ts";
 import type { Consumer } from "../../queue/client/consumer.ts";
 import type { Message, MessageBatch } from "../../queue/client/message.ts";
@@ -45,12 +46,16 @@ export class UnreadOutput {
   private isWriting = false;
   /** When the reader has had all, at the pace at which it made the last write wait. */
   private readMs = 0;
+  /** A pause of this process during a write says nothing about the pace of the reader. */
+  private readonly running: RunningTime;
 
   /** `done`: gets each partition's offset up to which all was read. */
   constructor(
     private readonly clock: Pick<Clock, "monotonicMs">,
     private readonly done: (topic: string, partition: number, offset: number) => void,
-  ) {}
+  ) {
+    this.running = new RunningTime(clock);
+  }
 
   /** Whether the reader is slower than the topic. */
   get isFull(): boolean {
@@ -62,12 +67,12 @@ export class UnreadOutput {
     place: Pick<Place, "topic" | "partition" | "next">,
     write: () => Promise<number>,
   ): Promise<void> {
-    const startMs = this.clock.monotonicMs();
+    const startMs = this.running.nowMs();
     this.isWriting = true;
     const sizeBytes = await write();
     this.isWriting = false;
     const endMs = this.clock.monotonicMs();
-    const waitedMs = endMs - startMs;
+    const waitedMs = this.running.nowMs() - startMs;
     this.sizeBytes += sizeBytes;
     const mayBeFull = this.sizeBytes - this.settledBytes > PIPE_BYTES;
     if (mayBeFull && waitedMs > PROMPT_MS) {
@@ -79,6 +84,7 @@ export class UnreadOutput {
 
   /** At an interval: what a pipe that is not full took before the last call was read. */
   look(): void {
+    this.running.nowMs();
     if (!this.isFull) this.settle(this.seenBytes);
     this.seenBytes = this.sizeBytes;
   }

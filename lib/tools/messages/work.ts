@@ -3,6 +3,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/periodic.ts";
 import { systemClock } from "../../base/system_clock.ts";
+import { RunningTime } from "../../base/running_time.ts";
 import type { WorkOptions } from "../../queue/client/work_options.ts";
 import type { Worker } from "../../queue/client/worker.ts";
 import type { Invocation, Words } from "../cli/command.ts";
@@ -107,9 +108,11 @@ async function workAll(
   let begun = 0;
   let underWay = 0;
   let failure: unknown = null;
-  let lastMs = systemClock.monotonicMs();
+  // Jobs may have arrived while this process was paused.
+  const running = new RunningTime(systemClock);
+  let lastMs = running.nowMs();
   const isIdle = () => {
-    const nowMs = systemClock.monotonicMs();
+    const nowMs = running.nowMs();
     if (!worker.isConnected || underWay > 0) lastMs = nowMs;
     return nowMs - lastMs >= (idle ?? Infinity);
   };

@@ -162,3 +162,10 @@ Deno.test("a new leader gives a silent broker a moment, and one that is heard st
   assertEquals(other.judge(alive, 3 * second, counted), none);
   assertEquals(other.toStore(alive, second, counted), [{ replicaId: "a", silentMs: 0 }]);
 });
+
+Deno.test("a pause of the manager does not let another process take a broker's name", () => {
+  const liveness = new Liveness(settings);
+  liveness.heard("a", 0);
+  liveness.judge(alive, 0);
+  assertEquals(liveness.takeoverInMs("a", false, 3_600 * second), 60 * second);
+});

@@ -66,3 +66,21 @@ Deno.test("what a broken pipe did not take is never done", async () => {
   output.end();
   assertEquals(seen.read, 0);
 });
+
+Deno.test("a pause of this process during a write does not make the reader count as slow", async () => {
+  const { output, write } = pipe();
+  await write(HELD_BYTES, 0);
+  await write(HELD_BYTES / 10, 3_600_000);
+  assertEquals(output.isFull, false);
+});
+
+Deno.test("a write that waits for long while this process runs does make it count as slow", async () => {
+  const { seen, output, write } = pipe();
+  await write(HELD_BYTES, 0);
+  await output.add({ topic: "t", partition: 0, next: 2 }, () => {
+    for (; seen.nowMs < 60_000; seen.nowMs += 400) output.look();
+    return Promise.resolve(HELD_BYTES);
+  });
+  seen.nowMs += 59_000;
+  assertEquals(output.isFull, true);
+});

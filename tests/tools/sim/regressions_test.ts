@@ -1,5 +1,6 @@
 /** Seeds that once found a fault, with the fault that each shows when it is put back. */
 
+import { assertEquals } from "@std/assert";
 import { type SystemName, SYSTEMS } from "../../../lib/tools/sim/options.ts";
 import { cleanRun } from "./clean_run.ts";
 
@@ -47,3 +48,12 @@ for (const system of SYSTEMS) {
     });
   }
 }
+
+Deno.test("seed 19 of cluster is clean: a broker that was paused for hours rested as long again", async () => {
+  const { faultsFired } = await cleanRun(19, {
+    system: "cluster",
+    kinds: ["pause_all"],
+    faultsMs: 2_000,
+  });
+  assertEquals(faultsFired.pause_all, 1);
+});

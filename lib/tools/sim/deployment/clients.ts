@@ -24,6 +24,7 @@ export class ClientProcess {
   constructor(readonly deployment: Deployment, readonly name: string, readonly random: Prng) {
     const { scheduler, streams, options: { turnMs } } = deployment;
     this.process = new SimProcess(scheduler, name);
+    deployment.clientProcesses.push(this.process);
     this.clock = new SimClock(this.process, { rate: 1, wallOffsetMs: 0, turnMs });
     this.sockets = streams.socketsOf(this.process);
     this.client = Client.unconnected({

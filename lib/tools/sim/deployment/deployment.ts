@@ -7,6 +7,7 @@ import type { MetadataView } from "../../../queue/metadata/state.ts";
 import type { NodeInfo } from "../../../consensus/raft/types.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { Links } from "../links.ts";
+import type { SimProcess } from "../process.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { SimStreams } from "../streams.ts";
 import { World } from "../world.ts";
@@ -33,6 +34,8 @@ export class Deployment extends World<Machine> implements Surroundings {
   readonly newManagers: ManagerMachine[] = [];
   readonly brokers: readonly BrokerMachine[];
 
+  /** The processes of all clients so far. */
+  readonly clientProcesses: SimProcess[] = [];
   /** Groups of which a fault may have damaged a replica. */
   readonly damagedGroups = new Set<string>();
   /** Groups that have had three voters or more. */

@@ -209,11 +209,11 @@ function growthFaults({ growth, electionTimeoutMs: forMs }: DeploymentOptions): 
 }
 
 /** Kinds that have a schedule of their own. */
-type Apart = "starve" | "worker" | Relocation;
+type Apart = "starve" | "worker" | "pause_all" | Relocation;
 type Relocation = typeof RELOCATIONS[number];
 
 function isApart(kind: DeploymentFaultKind): kind is Apart {
-  return kind === "starve" || kind === "worker" ||
+  return kind === "starve" || kind === "worker" || kind === "pause_all" ||
     (RELOCATIONS as readonly string[]).includes(kind);
 }
 

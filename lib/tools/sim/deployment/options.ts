@@ -16,6 +16,7 @@ export const WORK_SALT = 0x300c7;
 const CLIENTS_SALT = 0x4a7f1;
 const COPIERS_SALT = 0x7c0f2;
 const GROWTH_SALT = 0x5e27e;
+export const PAUSE_ALL_SALT = 0x9a05e;
 
 export interface TopicPlan {
   readonly name: string;
@@ -119,7 +120,12 @@ const DRAWN_KINDS = [
 export const RELOCATIONS = ["new_address", "new_manager", "lost_move"] as const;
 
 /** `worker`: there is a work group, and its workers fail. */
-export const DEPLOYMENT_FAULT_KINDS = [...DRAWN_KINDS, ...RELOCATIONS, "worker"] as const;
+export const DEPLOYMENT_FAULT_KINDS = [
+  ...DRAWN_KINDS,
+  ...RELOCATIONS,
+  "worker",
+  "pause_all",
+] as const;
 
 export type DeploymentFaultKind = typeof DEPLOYMENT_FAULT_KINDS[number];
 
@@ -177,6 +183,7 @@ export function deploymentOptionsOf(
     kinds: [
       ...(random.chance(0.3) ? DRAWN_KINDS : DRAWN_KINDS.filter(() => random.chance(0.5))),
       ...relocationsOf(seed),
+      ...(new Prng(seed ^ PAUSE_ALL_SALT).chance(0.25) ? ["pause_all" as const] : []),
       ...(new Prng(seed ^ WORK_SALT).chance(0.4) ? ["worker" as const] : []),
     ],
   };

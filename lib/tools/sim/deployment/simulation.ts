@@ -20,6 +20,7 @@ import { DeploymentInjector } from "./injector.ts";
 import { HttpClient, KafkaClient, type OtherClient, PATIENCE_MS } from "./other_clients.ts";
 import { Operator } from "./operator.ts";
 import type { DeploymentOptions } from "./options.ts";
+import { PAUSE_TOPICS, PauseAll } from "./pause_all.ts";
 import { SimulatedWork } from "./work_group.ts";
 
 /** Longest chain of awaits that ends within its event: server code has longer ones than a core. */
@@ -36,6 +37,7 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
   private readonly copiers: Copiers;
   /** Its client also reads everything in the end. */
   private readonly operator: Operator;
+  private readonly pauseAll: PauseAll;
   private scanned = 0;
 
   constructor(
@@ -63,6 +65,7 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
     const names = [...producers, ...consumers];
     const seats = { consumer: this.consumers, worker: this.work.seats };
     this.copiers = new Copiers(deployment, options.copiers, new Prng(seed ^ 0x2b7e1));
+    this.pauseAll = new PauseAll(deployment, seed);
     this.injector = new DeploymentInjector(deployment, names, this.operator, seats);
   }
 
@@ -84,6 +87,7 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
     injector.heal();
     await this.wait("the topics are there", ready);
     await this.wait("the operator is done", this.operator.finish());
+    if (options.kinds.includes("pause_all") && options.faultEveryMs !== null) await this.pause();
     for (const program of [...producers, ...others, this.reader]) program.stop();
     const longestMs = Math.max(PATIENCE_MS, ...producers.map(({ deliveryMs }) => deliveryMs));
     const settled = () => [...producers, ...others].every(({ busy }) => !busy);
@@ -108,6 +112,20 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
 
   protected override describe(): string {
     return describe(this.deployment);
+  }
+
+  /** Pauses all servers under load; afterwards a new topic must take messages promptly. */
+  private async pause(): Promise<void> {
+    const { pauseAll, operator } = this;
+    const [during, after] = PAUSE_TOPICS;
+    pauseAll.arm();
+    const created = operator.createTopics([during]);
+    await this.demand("a broker creates a replica", () => pauseAll.endsAtMs !== null);
+    await this.scheduler.runUntil(pauseAll.endsAtMs!);
+    const resumed = created.then(() => operator.createTopics([after])).then(async () => {
+      for (let at = 0; at < after.partitions; at += 1) await this.deliver(after.name, at);
+    });
+    await this.wait("a new topic takes messages after all servers were paused", resumed);
   }
 
   /** Checks from time to time: a check after every step would take longer than the steps. */
