@@ -18,13 +18,22 @@ const status = managersCommand({
   summary: "show managers, brokers and topics",
   details:
     "Where no majority of the managers answers, shows the last state that one of them has.\n" +
-    "The exit status is 0 for HEALTHY and BUSY (partitions move or start), 1 for SUSPECT\n" +
-    "(a broker is late or slow) and TROUBLE, 3 where no majority of the managers answers.",
-  examples: ["trilog cluster status", "trilog cluster status --watch"],
+    "The exit status is 0 for HEALTHY and BUSY (partitions move or start, or the cluster\n" +
+    "grows), 1 for SUSPECT (a broker is late or slow) and TROUBLE, 3 where no majority of\n" +
+    "the managers answers.\n" +
+    "--wait blocks until any one server may fail, which needs three servers, and then exits\n" +
+    "with 0. After --timeout it exits with 1, or with 3 without a majority of the managers.",
+  examples: [
+    "trilog cluster status",
+    "trilog cluster status --watch",
+    "trilog cluster status --wait --timeout 10m",
+  ],
   interruption: "graceful",
   flags: {
     watch: { type: "boolean", help: "show it again and again, until Ctrl-C" },
     every: { type: "duration", default: "1s", help: "time between two looks of --watch" },
+    wait: { type: "boolean", help: "first wait until any one server may fail" },
+    timeout: { type: "duration", help: "longest time for --wait (default: no limit)" },
   },
   run: (context, ask, caller) =>
     showStatus(context, ask, caller).then((status) =>

@@ -145,6 +145,8 @@ function serveBoth(own: RpcServer, other: RpcServer): void {
 }
 
 const LOOK_MS = 1_000;
+/** Each server of `--join` is asked only once, during the start, when this process is at its busiest. */
+const HELLO_MS = 15_000;
 
 /**
  * A server that was started alone founds a cluster on an empty disk. Once there are others, its command
@@ -170,7 +172,7 @@ async function refuseOtherCluster(node: Node, options: ServerOptions): Promise<v
   if (replica === null || Object.keys(replica.raft.membership.nodes).length > 1) return;
   for (const address of options.join.filter((address) => address !== process.address)) {
     try {
-      await process.caller.call(address, HELLO_METHOD, null, { deadlineMs: LOOK_MS });
+      await process.caller.call(address, HELLO_METHOD, null, { deadlineMs: HELLO_MS });
     } catch (thrown) {
       if (toTrilogError(thrown).code !== "wrong_cluster") continue;
       const state =

@@ -43,11 +43,16 @@ processes.test("one server becomes three under load, and then any of them may be
   await feed.progress(100);
   const second = servers.start(2, "--join", addresses[0]);
   await servers.grown(2, 1);
+  const early = await cluster.run(["cluster", "status", "--wait", "--timeout", "5s"]);
+  assertEquals(early.code, 1);
+  assertStringIncludes(early.stdout.split("\n")[0], "may not fail yet");
+  assertStringIncludes(early.stderr, "a third server has to join");
   await feed.progress(100);
   await second.kill();
   await feed.progress(100);
   servers.start(2, "--join", addresses[0]);
   servers.start(3, "--join", addresses[0]);
+  await cluster.done(["cluster", "status", "--wait"]);
   await servers.grown(3, 3);
   await feed.progress(100);
   await first.line("stderr", /from now on start this server with --join/);

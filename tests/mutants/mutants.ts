@@ -4,6 +4,7 @@ import { addressMutants } from "./addresses.ts";
 import { joinMutants } from "./joins.ts";
 import { journalMutants } from "./journal.ts";
 import type { Mutant } from "./mutant.ts";
+import { operationsMutants } from "./operations.ts";
 import { queueMutants } from "./queue.ts";
 import { raftMutants } from "./raft.ts";
 import { replicaMutants } from "./replica.ts";
@@ -16,5 +17,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...replicaMutants,
   ...joinMutants,
   ...addressMutants,
+  ...operationsMutants,
   ...queueMutants,
 ];

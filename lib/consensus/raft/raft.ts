@@ -151,6 +151,15 @@ export class Raft {
     return this.core.vote;
   }
 
+  /** Voters whose promotion is not complete: the group may still depend on the former voters. */
+  get pendingVoters(): readonly ReplicaId[] {
+    const { membership, memberships, log } = this.core;
+    const isCommitted = memberships.index <= log.commit;
+    const known = isCommitted || membership.outgoing.length > 0 ? membership : memberships.previous;
+    const former = known.outgoing.length > 0 ? known.outgoing : known.voters;
+    return membership.voters.filter((id) => !former.includes(id));
+  }
+
   /** The newest membership in the log, committed or not. */
   get membership(): Membership {
     return this.core.membership;

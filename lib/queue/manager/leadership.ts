@@ -37,6 +37,7 @@ export interface ManagerNode {
     /** The stamp that an entry would get now. */
     stampMs(): number;
     readonly appliedIndex: number;
+    readonly raft?: Pick<Replica["raft"], "pendingVoters">;
     readonly store: Pick<Replica["store"], "lastIndex">;
     readonly repair: Pick<Replica["repair"], "read">;
     /** The cluster's level. */

@@ -194,6 +194,11 @@ export class Manager {
     await this.costly.turn(call);
     const { machine: { state }, clock } = this.options;
     const node = this.options.node.status();
+    // Operators retire a server when the others vote, so a vote counts only once it is committed.
+    const pending = this.options.node.replica?.raft?.pendingVoters ?? [];
+    const members = currentMembers(node.members).map((member) =>
+      pending.includes(member.replicaId) ? { ...member, role: "learner" as const } : member
+    );
     const { heartbeats } = this.brokers;
     const memory = {
       silentMs: (replicaId: string) => {
@@ -209,7 +214,7 @@ export class Manager {
       clusterId: foundedCluster(state, "read cluster status"),
       version: state.version,
       term: node.term,
-      managers: currentMembers(node.members).map((member) => managerStatus(member, node.leader)),
+      managers: members.map((member) => managerStatus(member, node.leader)),
       brokers: brokerStatuses(state, memory),
       partitions: partitionStatuses(state, memory),
       tombstones: state.tombstones.size,

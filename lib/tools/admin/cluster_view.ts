@@ -11,6 +11,9 @@ import {
   partitionRows,
   type PartitionState,
 } from "../explain/cluster_state.ts";
+import { type Evidence, evidenceOf } from "../explain/evidence.ts";
+import { faultToleranceOf } from "../explain/fault_tolerance.ts";
+import { growthOf } from "../explain/growth.ts";
 import { right, tableLines } from "../cli/table.ts";
 import type { Terminal } from "../cli/terminal.ts";
 import { counted, groupedNumber, roundedDuration, roundedSize } from "../cli/units.ts";
@@ -79,13 +82,19 @@ function shownBrokerState(broker: BrokerStatus, status: ClusterStatus, stale: bo
 }
 
 /** The status as one JSON object, brokers by their names. */
-export function statusObject(status: ClusterStatus, stale: boolean, outage: string | null = null) {
+export function statusObject(
+  status: ClusterStatus,
+  stale: boolean,
+  outage: string | null = null,
+  contacts: Evidence["contacts"] = new Map(),
+) {
   const { brokers, partitions: _, ...rest } = status;
   const rows = partitionRows(status, null, stale);
   return {
     state: outage === null ? clusterState(status, stale) : "trouble",
     stale,
     outage,
+    faultTolerance: faultToleranceOf(evidenceOf(status, { stale, contacts })),
     ...rest,
     brokers: brokers.map((broker) => ({ ...broker, state: brokerState(broker, status, stale) })),
     partitions: rows.filter(isOfUsers),
@@ -110,7 +119,9 @@ function summary(status: ClusterStatus, stale: boolean): string {
       "this is the last state that one manager has";
   }
   const few = fewCopies(partitions);
+  const growth = growthOf(status);
   return [
+    ...(growth === null ? [] : [growth.text]),
     ...someOf(managers.filter(isSilent), `${managers.length} managers SILENT`),
     brokersPart(status),
     partitionsPart(shownRows(status, false)),

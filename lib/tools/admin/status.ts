@@ -10,11 +10,11 @@ import { hasItsVoters, movePartitionMethod } from "../../queue/protocol/mod.ts";
 import type { Invocation, Telling, Words } from "../cli/command.ts";
 import { exitStatus } from "../cli/program.ts";
 import { waitUntilDone } from "../cli/progress.ts";
-import { printResult, type Terminal } from "../cli/terminal.ts";
+import { printError, printResult, type Terminal } from "../cli/terminal.ts";
 import { roundedDuration } from "../cli/units.ts";
 import { wrapped } from "../cli/width.ts";
 import { CLUSTER_STATES, partitionRows } from "../explain/cluster_state.ts";
-import { evidenceOf } from "../explain/evidence.ts";
+import { type Evidence, evidenceOf } from "../explain/evidence.ts";
 import { outageOf } from "../explain/outage.ts";
 import { readContacts, readStatus } from "../explain/reading.ts";
 import { parsePartition } from "../operations/log_position.ts";
@@ -25,21 +25,61 @@ import {
   serverAsker,
 } from "../operations/managers_client.ts";
 import { shownWidth, statusLines, statusObject } from "./cluster_view.ts";
+import { waitForFaultTolerance } from "./status_wait.ts";
 
 /** `--watch` shows a look that takes longer than this as silence. */
 const PATIENCE_MS = 1_000;
 const CLEAR_SCREEN = "\x1b[H\x1b[2J";
+/** `--wait` needs every server's report on its followers, which takes long among many partitions. */
+const WAIT_CONTACT_MS = 3_000;
+
+interface StatusFlags {
+  readonly watch: boolean;
+  readonly every: number;
+  readonly wait: boolean;
+  readonly timeout: number | undefined;
+}
 
 export async function showStatus(
-  { flags, ...output }: Invocation<{ readonly watch: boolean; readonly every: number }>,
+  { flags, ...output }: Invocation<StatusFlags>,
   ask: Ask,
   caller: Caller,
 ): Promise<number> {
+  const usage = (state: string) =>
+    new TrilogError("usage", `Cannot run trilog cluster status: ${state}`);
+  if (flags.wait && flags.watch) throw usage("--wait and --watch exclude each other");
+  if (!flags.wait && flags.timeout !== undefined) throw usage("--timeout needs --wait");
+  if (flags.wait) return await waitAndShow(output, flags.timeout, ask, caller);
   const look = () => lookAt(ask, caller, shownWidth(output.terminal));
   if (flags.watch) return await watchStatus(look, output, flags.every);
   const { object, lines } = await look();
   await printResult(output, object, lines);
   return CLUSTER_STATES[object.state];
+}
+
+/** The exit status says whether any one server may fail, whatever else the status shows. */
+async function waitAndShow(
+  output: Telling,
+  timeoutMs: number | undefined,
+  ask: Ask,
+  caller: Caller,
+): Promise<number> {
+  const { terminal, signal } = output;
+  const result = await waitForFaultTolerance({
+    clock: systemClock,
+    read: () => readEvidence(ask, caller, WAIT_CONTACT_MS),
+    report: (reason) => printError(terminal, `waiting: ${reason}`),
+    timeoutMs,
+    signal,
+  });
+  if (result.kind === "interrupted") return exitStatus.failed;
+  if (result.evidence !== null) {
+    const { object, lines } = viewOf(result.evidence, shownWidth(terminal));
+    await printResult(output, object, lines);
+  }
+  if (result.kind === "tolerant") return exitStatus.done;
+  printError(terminal, result.message);
+  return result.evidence?.stale === false ? exitStatus.failed : exitStatus.noAnswer;
 }
 
 export async function movePartition(
@@ -69,13 +109,25 @@ async function readPartition(ask: Ask, topic: string, partition: number) {
   throw new TrilogError("no_such_topic", `Cannot watch ${topic}/${partition}: it was deleted`);
 }
 
-/** The status for people and as an object; it says first which partitions take no writes. */
 async function lookAt(ask: Ask, caller: Caller, width: number) {
+  return viewOf(await readEvidence(ask, caller), width);
+}
+
+/** Asks the managers, and then each server. `contactMs`: how long a server may take to answer. */
+async function readEvidence(ask: Ask, caller: Caller, contactMs?: number): Promise<Evidence> {
   const [status, stale] = await readStatus(ask);
-  const contacts = stale ? null : await readContacts(status, serverAsker(caller));
-  const outage = contacts && (outageOf(evidenceOf(status, { contacts }))?.text ?? null);
+  if (stale) return evidenceOf(status, { stale });
+  return evidenceOf(status, {
+    contacts: await readContacts(status, serverAsker(caller), contactMs),
+  });
+}
+
+/** The status for people and as an object; it says first which partitions take no writes. */
+function viewOf(evidence: Evidence, width: number) {
+  const { status, stale, contacts } = evidence;
+  const outage = stale ? null : outageOf(evidence)?.text ?? null;
   const lines = statusLines(status, stale, width, outage);
-  return { lines, object: statusObject(status, stale, outage), answered: true };
+  return { lines, object: statusObject(status, stale, outage, contacts), answered: true };
 }
 
 /** The same where no manager has answered. */

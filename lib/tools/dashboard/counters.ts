@@ -1,7 +1,8 @@
 /** PURE. Rates and percentiles from two looks at the counters of one server. */
 
 import { labelOf, type MetricFamily } from "../../base/metrics.ts";
-import { freeBytesOf } from "../explain/reading.ts";
+import type { ReplicaLag } from "../explain/evidence.ts";
+import { freeBytesOf, replicaLagsOf } from "../explain/reading.ts";
 
 /** What one server counted, reduced to what the page shows. */
 export interface Counters {
@@ -19,14 +20,7 @@ export interface Counters {
   readonly version: string | null;
   readonly freeBytes: number | null;
   /** Followers that are behind in groups that the server leads. */
-  readonly behind: readonly Behind[];
-}
-
-export interface Behind {
-  readonly group: string;
-  readonly replicaId: string;
-  /** Log entries that it lacks. */
-  readonly entries: number;
+  readonly behind: readonly ReplicaLag[];
 }
 
 type Buckets = readonly { readonly bound: number; readonly count: number }[];
@@ -50,11 +44,7 @@ export function countersOf(families: readonly MetricFamily[]): Counters {
     hasWork: find("work_workers").length > 0,
     version: find("build_info").map(({ labels }) => labelOf(labels, "version"))[0] ?? null,
     freeBytes: freeBytesOf(families),
-    behind: find("replica_behind_entries").map(({ labels, value }) => ({
-      group: labelOf(labels, "group"),
-      replicaId: labelOf(labels, "replica"),
-      entries: value,
-    })),
+    behind: replicaLagsOf(families),
   };
 }
 

@@ -12,7 +12,6 @@ import {
   type BrokerState,
   brokerState,
   fewCopies,
-  isOfServer,
   isOfUsers,
   isSilent,
   neededBrokers,
@@ -20,6 +19,7 @@ import {
 } from "./cluster_state.ts";
 import { clientCommand, joinServer, resumeProcess, startBroker, startManager } from "./commands.ts";
 import { byLevel, type Evidence, type Finding } from "./evidence.ts";
+import { growthOf, isOfServer } from "./growth.ts";
 import { explainLags } from "./lagging.ts";
 import { absenceOf, hasEnded, type Outage, outageOf, weakenedBy } from "./outage.ts";
 import { explainGroups } from "./positions.ts";
@@ -34,7 +34,7 @@ const CHECK_NETWORK = "Check the network between it and the managers, and its lo
 /** What so many copies are worth, by their number. */
 const MORE_COPIES: Readonly<Record<number, string>> = {
   1: "A kill loses nothing, a lost disk all. Another server keeps another copy",
-  2: "Only the first votes: without it all stands still. With a third server any one may fail",
+  2: "If the first server fails, the cluster stops. With a third server any one may fail",
 };
 
 const HANGS = "Its process is stopped or hangs, or its machine is cut off. One that hangs has to " +
@@ -55,6 +55,7 @@ export function explainCluster(evidence: Evidence): Finding[] {
     ...status.brokers.flatMap((broker) => explainBroker(broker, evidence, { outage, weakened })),
     ...fullDisks(evidence),
     ...tooFewBrokers(evidence),
+    ...explainGrowth(evidence),
     ...explainPartitions(evidence, evidence.status.partitions, new Set(told)),
     ...explainGroups(evidence),
     ...explainLags(evidence),
@@ -67,6 +68,25 @@ export function explainCluster(evidence: Evidence): Finding[] {
     ...damagedLogs(outage, evidence),
     ...byLevel(findings.filter((finding) => !isCause(finding))),
   ];
+}
+
+/** Says which servers may not fail yet, while the cluster grows to three servers. */
+export function explainGrowth({ status, ageMs }: Evidence): Finding[] {
+  const growth = growthOf(status);
+  if (growth === null) return [];
+  const [advice, command] = growth.needsServer ? [MORE_COPIES[2], joinServer(status)] : [
+    "The other servers get their votes when they have caught up. To wait for that",
+    clientCommand(status, "cluster status --wait"),
+  ];
+  return [{
+    level: "busy",
+    subject: "cluster",
+    text: growth.text.replace(/^the /, "The "),
+    fact: `${leaderName(status)}'s metadata and the brokers' heartbeats show this`,
+    ageMs,
+    advice,
+    command,
+  }];
 }
 
 /** What people notice; its causes follow. */

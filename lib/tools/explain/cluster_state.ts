@@ -13,12 +13,13 @@ import {
   messagesBetween,
   type PartitionStatus,
 } from "../../queue/protocol/mod.ts";
+import { growthOf } from "./growth.ts";
 
 /** Where the cluster is; the words that scripts see, with the exit status of `cluster status`. */
 export const CLUSTER_STATES = {
   /** All is well. */
   healthy: 0,
-  /** Partitions are on their way, or about to start; nothing is wrong. */
+  /** Partitions move or start, or the cluster grows to three servers; nothing is wrong. */
   busy: 0,
   /** Something may be wrong: a broker that is late or slow. */
   suspect: 1,
@@ -63,14 +64,6 @@ export function neededBrokers(
   return voters === 1 && brokers.length < partitionReplicas ? 1 : partitionReplicas;
 }
 
-/** Whether a manager or a broker is a part of a `trilog server`: those have both at one address. */
-export function isOfServer(
-  { address }: { readonly address: string },
-  { managers, brokers }: Pick<ClusterStatus, "managers" | "brokers">,
-): boolean {
-  return [managers, brokers].every((some) => some.some((one) => one.address === address));
-}
-
 /** Where partitions have too few copies for any one to be lost: how few, and how many have so few. */
 export function fewCopies(
   partitions: readonly PartitionStatus[],
@@ -109,7 +102,8 @@ export function clusterState(status: ClusterStatus, stale: boolean): ClusterStat
     partitions.includes("degraded");
   if (troubled) return "trouble";
   if (brokers.some((state) => state !== "alive")) return "suspect";
-  return partitions.some((state) => state !== "ok") ? "busy" : "healthy";
+  const isBusy = partitions.some((state) => state !== "ok") || growthOf(status) !== null;
+  return isBusy ? "busy" : "healthy";
 }
 
 /** Partitions with the names of their brokers, for tables and JSON. */

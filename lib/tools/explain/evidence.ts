@@ -17,6 +17,16 @@ export interface Contact {
   readonly groups?: readonly MissingGroup[];
   /** How far groups are behind in them. */
   readonly lags?: readonly PartitionLag[];
+  /** Followers that are far behind in the Raft groups that it leads. */
+  readonly replicaLags?: readonly ReplicaLag[];
+}
+
+/** A follower that is behind the leader of its Raft group. */
+export interface ReplicaLag {
+  readonly group: string;
+  readonly replicaId: string;
+  /** Log entries that it lacks. */
+  readonly entries: number;
 }
 
 /** A consumer group in one partition. */

@@ -10,7 +10,7 @@ import {
   type Method,
   metricsMethod,
 } from "../../queue/protocol/mod.ts";
-import type { Contact, Finding } from "./evidence.ts";
+import type { Contact, Finding, ReplicaLag } from "./evidence.ts";
 import { explainGroup, type NodeState } from "./group.ts";
 import { lagsIn } from "./lagging.ts";
 import { missingGroupsOf } from "./positions.ts";
@@ -62,16 +62,18 @@ export async function readStatus(
 export async function readContacts(
   { managers, brokers }: Pick<ClusterStatus, "managers" | "brokers">,
   askServer: AskServer,
+  deadlineMs: number = LOOK_MS,
 ): Promise<Map<string, Contact>> {
   const look = async ({ id, address }: Server, isHere: Promise<unknown>) => {
     // Costly where there are thousands of partitions: one that takes long over it is there all the same.
-    const counted = askServer(address, metricsMethod, { asker: "explain" }, LOOK_MS).then(
+    const counted = askServer(address, metricsMethod, { asker: "explain" }, deadlineMs).then(
       ({ families }) => ({
         freeBytes: freeBytesOf(families),
         directory: directoryOf(families),
         http: httpOf(families),
         groups: missingGroupsOf(families),
         lags: lagsIn(families),
+        replicaLags: replicaLagsOf(families),
       }),
       () => ({ freeBytes: null }),
     );
@@ -82,9 +84,11 @@ export async function readContacts(
   const topics = { topics: [], consistency: "stale" } as const;
   return new Map(
     await Promise.all([
-      ...managers.map((one) => look(one, askServer(one.address, metadataMethod, topics, LOOK_MS))),
+      ...managers.map((one) =>
+        look(one, askServer(one.address, metadataMethod, topics, deadlineMs))
+      ),
       ...brokers.map((one) =>
-        look(one, askServer(one.address, leadersMethod, { groups: [] }, LOOK_MS))
+        look(one, askServer(one.address, leadersMethod, { groups: [] }, deadlineMs))
       ),
     ]),
   );
@@ -94,6 +98,16 @@ export async function readContacts(
 export function freeBytesOf(families: readonly MetricFamily[]): number | null {
   const family = families.find(({ name }) => name === "trilog_disk_free_bytes");
   return family?.samples[0]?.value ?? null;
+}
+
+/** The followers that a server reports as far behind, in the Raft groups that it leads. */
+export function replicaLagsOf(families: readonly MetricFamily[]): ReplicaLag[] {
+  const family = families.find(({ name }) => name === "trilog_replica_behind_entries");
+  return (family?.samples ?? []).map(({ labels, value }) => ({
+    group: labelOf(labels, "group"),
+    replicaId: labelOf(labels, "replica"),
+    entries: value,
+  }));
 }
 
 /** Where a server has its data; null where it does not say. */

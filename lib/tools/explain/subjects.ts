@@ -7,6 +7,7 @@ import { counted, roundedDuration } from "../cli/units.ts";
 import {
   explainBroker,
   explainCluster,
+  explainGrowth,
   explainManager,
   explainPartitions,
   leaderName,
@@ -14,6 +15,7 @@ import {
 } from "./cluster.ts";
 import { fewCopies, neededBrokers } from "./cluster_state.ts";
 import { byLevel, type Evidence, type Finding } from "./evidence.ts";
+import { serverOf } from "./growth.ts";
 import { explainLags } from "./lagging.ts";
 import { explainGroups } from "./positions.ts";
 
@@ -26,6 +28,10 @@ const BEHIND_ENTRIES = 100;
  */
 export function explainSubject(subject: string, evidence: Evidence): Finding[] {
   if (subject === "cluster" || evidence.stale) return explainCluster(evidence);
+  return byLevel([...explainGrowth(evidence), ...explainPart(subject, evidence)]);
+}
+
+function explainPart(subject: string, evidence: Evidence): Finding[] {
   const { status } = evidence;
   if (subject.includes("/")) {
     const partition = status.partitions.find((one) => nameOf(one) === subject);
@@ -139,13 +145,16 @@ function explainPartition(partition: PartitionStatus, evidence: Evidence): Findi
  * What would stop and what would go on if the servers of these names stopped now, beside those that
  * are missing already. Throws `invalid_argument` for an unknown name.
  */
-export function explainLoss(names: readonly string[], evidence: Evidence): Finding[] {
+export function explainLoss(servers: readonly string[], evidence: Evidence): Finding[] {
   const { status } = evidence;
   const known = [...status.managers, ...status.brokers].map(({ id }) => id);
-  const unknown = names.find((name) => !known.includes(name));
+  const unknown = servers.find((name) => !known.includes(name));
   if (unknown !== undefined) {
     throw new TrilogError("invalid_argument", `Cannot explain ${unknown}: no server has this name`);
   }
+  // The brokers of a server's further cores end with it.
+  const cores = status.brokers.filter((broker) => servers.includes(serverOf(broker, status)));
+  const names = [...servers, ...cores.map(({ id }) => id)];
   const managers = explainManagerLoss(names, evidence);
   const lost: PartitionStatus[] = [];
   const led: PartitionStatus[] = [];

@@ -23,8 +23,8 @@ const NODES = ["manager", "broker", "atm", "kv"];
 const UNKNOWN_NODE = "node";
 
 const QUEUE_PROCESSES = ["up", "manager", "broker"];
-const MOVE_ADVICE = "To move its cluster to `trilog server`, see " +
-  '"From separate processes to servers" in docs/operations.md';
+const MOVE_ADVICE = "To keep its cluster, follow " +
+  '"Move to trilog server" in docs/operations.md';
 
 /**
  * Throws `invalid_argument` if `directory` holds data of another command and none of `command`, such

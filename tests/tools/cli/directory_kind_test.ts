@@ -77,7 +77,7 @@ for (const owner of KINDS) {
         const message = await refusal(command, directory);
         assertStringIncludes(message, `it has the data of trilog ${owner}.`);
         const canMove = command === "server" && !["atm", "kv"].includes(owner);
-        assertEquals(message.includes("From separate processes to servers"), canMove);
+        assertEquals(message.includes("Move to trilog server"), canMove);
       }
     }));
 }

@@ -413,15 +413,17 @@ function servers(count: number, voters: number): Partial<ClusterStatus> {
 Deno.test("servers are told how many copies they keep, and how to get more", () => {
   const said = (subject: string, count: number, voters: number) =>
     explainSubject(subject, evidence(servers(count, voters))).map(({ text }) => text).join("; ");
+  const growing = "The first server (s1) may not fail yet: it is the only voter for the managers " +
+    "and 1 of 1 partition";
   assertEquals([said("cluster", 1, 1), said("cluster", 2, 1), said("cluster", 3, 3)], [
     "1 server answers, and 1 partition has one copy",
-    "2 servers answer, and 1 partition has 2 copies",
+    growing,
     "3 servers answer, and 1 partition has its replicas",
   ]);
   assertEquals([said("logs/0", 1, 1), said("logs/0", 2, 1), said("logs", 2, 1)], [
     "logs/0 is well: s1 leads it in term 2, and has the only copy",
-    "logs/0 is well: s1 leads it in term 2, s2 has a copy and no vote",
-    "logs is well: its partition has a leader and 2 copies",
+    `${growing}; logs/0 is well: s1 leads it in term 2, s2 has a copy and no vote`,
+    `${growing}; logs is well: its partition has a leader and 2 copies`,
   ]);
   assertStringIncludes(said("s1", 1, 1), "Manager s1 is well; Broker s1 is well");
   const commandOf = (count: number, voters: number) =>

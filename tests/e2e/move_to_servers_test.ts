@@ -1,0 +1,55 @@
+/** Runs the procedure of docs/operations.md that moves a cluster of `trilog up` to `trilog server`. */
+
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { dirname, join } from "@std/path";
+import { assertFails, binary, portBlock, processes, ROOT } from "./harness.ts";
+import { asText, numberedLines } from "./queue_cluster.ts";
+
+/** The shell blocks of the section, with the test's ports in the place of 9001 to 9013. */
+function documentedBlocks(basePort: number): string[] {
+  const text = Deno.readTextFileSync(join(ROOT, "docs", "operations.md"));
+  const [section] = text.split("## Move to trilog server")[1].split("\n## ");
+  return [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, block]) =>
+    block.replaceAll(/:90(\d\d)/g, (_, offset) => `:${basePort + Number(offset)}`)
+  );
+}
+
+processes.test("the documented move from up to servers keeps messages and committed offsets", async (harness) => {
+  const directory = harness.temporaryDirectory();
+  const data = join(directory, "trilog-data");
+  const base = portBlock();
+  const up = harness.start("up", "--data", data, "--base-port", String(base));
+  await up.line("stdout", /^ready/, { patienceMs: 60_000 });
+  const before = ["--bootstrap", `127.0.0.1:${base + 1}`];
+  const lines = numberedLines(1, 20);
+  await harness.done(["topic", "create", "t", ...before]);
+  await harness.done(["produce", "t", ...before], asText(lines));
+  await harness.done(["consume", "t", "--group", "g", "--max", "8", ...before]);
+  const mistake = await harness.run([
+    "server",
+    "--listen",
+    "127.0.0.1:0",
+    "--data",
+    join(data, "m1"),
+  ]);
+  assertFails(mistake, 1, "Move to trilog server");
+
+  const [starts, steps] = documentedBlocks(base);
+  const prelude = `set -e; cd '${directory}'; PATH='${dirname(await binary())}':$PATH\n`;
+  for (const line of starts.trim().split("\n")) {
+    harness.startCommand("bash", "-c", `${prelude}exec ${line}`);
+  }
+  const move = harness.startCommand("bash", "-c", prelude + steps);
+  assertEquals(await move.status(180_000), 0, move.text("stderr"));
+  assertEquals(await up.terminate(), 0);
+  Deno.removeSync(data, { recursive: true });
+
+  const after = ["--bootstrap", `127.0.0.1:${base + 11}`];
+  assertEquals(await harness.done(["consume", "t", ...after]), asText(lines));
+  const rest = await harness.done(["consume", "t", "--group", "g", ...after]);
+  assertEquals(rest, asText(lines.slice(8)));
+  const status = await harness.done(["cluster", "status", "--wait", "--json", ...after]);
+  const { managers, brokers } = JSON.parse(status);
+  assertEquals([...managers, ...brokers].map(({ id }) => id).join(), "s1,s2,s3,s1,s2,s3");
+  assertStringIncludes(status, '"anyServerMayFail":true');
+});
