@@ -3,7 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
 import type { Codec } from "../../lib/base/codec.ts";
-import { FIRST_LEVEL } from "../../lib/base/levels.ts";
+import { FIRST_LEVEL, SECOND_LEVEL } from "../../lib/base/levels.ts";
 import * as present from "../../lib/queue/protocol/mod.ts";
 import { withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
@@ -11,6 +11,7 @@ import {
   buildPresent,
   buildReleased,
   hasSources,
+  LEVEL_2_RELEASE,
   RELEASED,
   sourcesOf,
   temporaryDirectory,
@@ -27,28 +28,32 @@ function methodsOf(module: object): Map<string, AnyMethod> {
 }
 
 /** What a form says to a list without fields: how many it has. */
-function countOf(codec: Codec<unknown>): string {
+function countOf(codec: Codec<unknown>, level: number): string {
   try {
-    return JSON.stringify(codec.decode([], "form", FIRST_LEVEL));
+    return JSON.stringify(codec.decode([], "form", level));
   } catch (thrown) {
     return String(thrown);
   }
 }
 
-Deno.test(`methods and fields that ${RELEASED} does not have are declared with their level`, {
-  ignore,
-}, async () => {
-  const path = join(await sourcesOf(RELEASED), "lib/queue/protocol/mod.ts");
-  const former = methodsOf(await import(toFileUrl(path).href));
-  assertEquals(former.size > 40, true);
-  for (const [name, { request, answer, later }] of methodsOf(present)) {
-    const old = former.get(name);
-    assertEquals(old === undefined, later !== undefined, name);
-    if (old === undefined) continue;
-    assertEquals(countOf(request), countOf(old.request), name);
-    assertEquals(countOf(answer), countOf(old.answer), name);
-  }
-});
+for (
+  const [release, level] of [[RELEASED, FIRST_LEVEL], [LEVEL_2_RELEASE, SECOND_LEVEL]] as const
+) {
+  Deno.test(`methods and fields that ${release} does not have are declared with their level`, {
+    ignore: !hasSources(release),
+  }, async () => {
+    const path = join(await sourcesOf(release), "lib/queue/protocol/mod.ts");
+    const former = methodsOf(await import(toFileUrl(path).href));
+    assertEquals(former.size > 40, true);
+    for (const [name, { request, answer, later }] of methodsOf(present)) {
+      const old = former.get(name);
+      assertEquals(old === undefined, (later?.since ?? FIRST_LEVEL) > level, name);
+      if (old === undefined) continue;
+      assertEquals(countOf(request, level), countOf(old.request, level), name);
+      assertEquals(countOf(answer, level), countOf(old.answer, level), name);
+    }
+  });
+}
 
 const WISHES: readonly (readonly [words: readonly string[], refusal: string])[] = [
   [["topic", "create", "own", "--auto-create", "off"], "Cannot set more of a topic than its"],

@@ -1,5 +1,5 @@
 /**
- * The state machines of the last release and those of this working tree take the same random commands
+ * The state machines of the level-1 release and those of this working tree take the same random commands
  * at the level that both know: answers, checksums and snapshots are the same, byte by byte.
  */
 

@@ -7,7 +7,13 @@
 import { nowMs, withHarness } from "../e2e/harness.ts";
 import { QueueCluster } from "../e2e/queue_cluster.ts";
 import { noteResult } from "../readme_table.ts";
-import { buildPresent, buildReleased, hasSources, RELEASED, temporaryDirectory } from "./builds.ts";
+import {
+  buildPresent,
+  buildReleased,
+  hasSources,
+  LEVEL_2_RELEASE,
+  temporaryDirectory,
+} from "./builds.ts";
 import { replace, settled } from "./upgrading.ts";
 
 const MESSAGES = 5_000;
@@ -19,12 +25,14 @@ interface Figures {
   readonly maxMs: number;
 }
 
-if (!hasSources(RELEASED)) {
-  console.error(`Cannot upgrade: this clone lacks commit ${RELEASED}; git fetch --unshallow`);
+if (!hasSources(LEVEL_2_RELEASE)) {
+  console.error(
+    `Cannot upgrade: this clone lacks commit ${LEVEL_2_RELEASE}; git fetch --unshallow`,
+  );
   Deno.exit(2);
 }
 const directory = temporaryDirectory();
-const old = await buildReleased(directory, RELEASED);
+const old = await buildReleased(directory, LEVEL_2_RELEASE);
 const present = await buildPresent(directory, "present");
 
 const errors: string[] = [];
@@ -46,7 +54,7 @@ await withHarness(async (harness) => {
     }
   };
   const working = Promise.all([old, present].map(work));
-  say(`six servers of ${RELEASED} run, and \`trilog bench\` of both releases`);
+  say(`six servers of ${LEVEL_2_RELEASE} run, and \`trilog bench\` of both releases`);
   for (const server of cluster.servers) {
     await replace(harness, server, present, true);
     await settled(cluster);
@@ -63,6 +71,6 @@ await withHarness(async (harness) => {
     `${(longestMs / 1_000).toFixed(1)} s; errors: ${errors.length}`;
   say(result);
   for (const error of errors) console.error(error);
-  if (errors.length === 0) await noteResult("deno task upgrade", `${RELEASED}: ${result}`);
+  if (errors.length === 0) await noteResult("deno task upgrade", `${LEVEL_2_RELEASE}: ${result}`);
 }, old);
 Deno.exit(errors.length === 0 ? 0 : 1);

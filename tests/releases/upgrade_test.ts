@@ -1,4 +1,4 @@
-/** A cluster of the last release becomes one of this working tree, server by server, under load. */
+/** A cluster of the level-1 release becomes one of this working tree, server by server, under load. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";

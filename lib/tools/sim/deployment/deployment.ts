@@ -1,7 +1,6 @@
 /** A simulated deployment: its machines, the network between them, and their invariants. */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { HIGHEST_LEVEL } from "../../../base/levels.ts";
 import type { Prng } from "../../../base/prng.ts";
 import type { MetadataView } from "../../../queue/metadata/state.ts";
 import type { NodeInfo } from "../../../consensus/raft/types.ts";
@@ -66,7 +65,7 @@ export class Deployment extends World<Machine> implements Surroundings {
       if (racks > 0) broker.rack = `r${number % racks}`;
       if (number > members) {
         broker.part = "spare";
-        broker.maxLevel = HIGHEST_LEVEL;
+        broker.maxLevel = this.options.newLevel;
       }
       return broker;
     });
@@ -116,7 +115,7 @@ export class Deployment extends World<Machine> implements Surroundings {
     const name = `m${this.managers.length + this.newManagers.length + 1}`;
     const machine = new ManagerMachine(name, addressOf(name), this, this.random.fork());
     machine.part = "spare";
-    machine.maxLevel = HIGHEST_LEVEL;
+    machine.maxLevel = this.options.newLevel;
     this.newManagers.push(machine);
     return machine;
   }
@@ -136,9 +135,9 @@ export class Deployment extends World<Machine> implements Surroundings {
     if (code === "disk_failed" || code === "disk_full") {
       this.events.add(`ended by ${code}`);
       this.startLater(machine, againMs);
-    } else if (code === "unsupported_version" && machine.maxLevel < HIGHEST_LEVEL) {
+    } else if (code === "unsupported_version" && machine.maxLevel < this.options.newLevel) {
       // The level rose while it went back to an earlier build: it says that it needs the new one.
-      machine.maxLevel = HIGHEST_LEVEL;
+      machine.maxLevel = this.options.newLevel;
       this.startLater(machine, againMs);
     } else if (machine.part === "leaving" && code === "superseded") {
       machine.part = "gone";

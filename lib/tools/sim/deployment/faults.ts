@@ -3,7 +3,6 @@
  * managers, then brokers; links have the clients' machines behind them.
  */
 
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
 import { Prng } from "../../../base/prng.ts";
 import {
@@ -160,14 +159,12 @@ const RAISES = 3;
  * Some go back for a while. Meanwhile, and at the end, the operator asks for the next level.
  */
 function upgrades(seed: number, options: DeploymentOptions): DeploymentFault[] {
-  const { managers, brokers, electionTimeoutMs, faultsMs } = options;
+  const { managers, brokers, electionTimeoutMs, faultsMs, oldLevel, newLevel } = options;
   if (!options.isUpgraded) return [];
   const random = new Prng(seed ^ UPGRADE_SALT);
   const faults: DeploymentFault[] = [];
   for (let node = 0; node < managers + brokers; node += 1) {
-    const levels = random.chance(0.3)
-      ? [HIGHEST_LEVEL, FIRST_LEVEL, HIGHEST_LEVEL]
-      : [HIGHEST_LEVEL];
+    const levels = random.chance(0.3) ? [newLevel, oldLevel, newLevel] : [newLevel];
     let atMs = random.below(faultsMs);
     for (const level of levels) {
       const how = random.pick(["kill", "power"] as const);

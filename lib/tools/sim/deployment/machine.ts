@@ -4,7 +4,6 @@
  * role on it, a whole `Broker`, or both.
  */
 
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
 import { createLogger, type Logger, silentLogger } from "../../../base/logger.ts";
 import { hexOf } from "../../../base/bytes.ts";
 import type { Packable } from "../../../base/msgpack.ts";
@@ -85,7 +84,7 @@ export abstract class Machine extends SimMachine {
     random: Prng,
   ) {
     super(name, world, world.options, random);
-    this.maxLevel = world.options.isUpgraded ? FIRST_LEVEL : HIGHEST_LEVEL;
+    this.maxLevel = world.options.isUpgraded ? world.options.oldLevel : world.options.newLevel;
     this.disk.onWrite = (path, position) => this.auditJournal(path, position);
   }
 
@@ -227,8 +226,8 @@ export abstract class Machine extends SimMachine {
   override heal(): void {
     this.onPromise = this.crashPoint = null;
     super.heal();
-    if (this.maxLevel >= HIGHEST_LEVEL) return;
-    this.maxLevel = HIGHEST_LEVEL;
+    if (this.maxLevel >= this.world.options.newLevel) return;
+    this.maxLevel = this.world.options.newLevel;
     this.stop("kill");
   }
 

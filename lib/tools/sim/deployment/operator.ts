@@ -5,7 +5,6 @@
 
 import { sleep } from "../../../base/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import { HIGHEST_LEVEL } from "../../../base/levels.ts";
 import { levelMethod } from "../../../queue/manager/cluster_level.ts";
 import {
   alterTopicMethod,
@@ -94,7 +93,7 @@ export class Operator extends ClientProcess {
   raiseLevel(): Promise<boolean> {
     // It fails where a server is missing, or no manager answers.
     return this.ask(levelMethod, { raise: true, deadlineMs: PATIENCE_MS })
-      .then(({ level }) => level === HIGHEST_LEVEL, () => false);
+      .then(({ level }) => level === this.deployment.options.newLevel, () => false);
   }
 
   /** Recovers a partition from what is left of it, however long that takes. */

@@ -1,5 +1,6 @@
 /** What a seed decides about a deployment before it begins: its size and how bad its world is. */
 
+import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
 import { Prng } from "../../../base/prng.ts";
 import type { LivenessSettings } from "../../../queue/manager/liveness.ts";
 import type { UpkeepSettings } from "../../../queue/manager/upkeep_service.ts";
@@ -85,8 +86,11 @@ export interface DeploymentOptions extends WorldOptions {
   /** Longest virtual time that a producer sends, and pauses, at a stretch. */
   readonly burstMs: number;
   readonly lullMs: number;
-  /** Whether its servers know the first level only, and are replaced by newer ones. */
+  /** Whether its servers begin as an old build, and are replaced by newer ones. */
   readonly isUpgraded: boolean;
+  /** The highest feature levels that the old and the new build support. */
+  readonly oldLevel: number;
+  readonly newLevel: number;
   /** Whether clients of Kafka's protocol and of HTTP send messages, too. */
   readonly hasOtherClients: boolean;
   /** Kinds of faults that may happen. */
@@ -178,6 +182,8 @@ export function deploymentOptionsOf(
     faultsMs,
     // A run with chosen kinds of faults has nothing else.
     isUpgraded: overrides.kinds === undefined && new Prng(seed ^ UPGRADE_SALT).chance(0.4),
+    oldLevel: FIRST_LEVEL,
+    newLevel: HIGHEST_LEVEL,
     hasOtherClients: overrides.kinds === undefined && new Prng(seed ^ CLIENTS_SALT).chance(0.3),
     faultEveryMs: random.chance(0.1) ? null : random.pick([500, 1_500, 4_000]),
     kinds: [
