@@ -51,6 +51,11 @@ export interface RequestBounds {
   readonly pin?: PartitionPin | undefined;
   /** The request is about the offset of this group, whose home may answer in place of the partition. */
   readonly group?: string | undefined;
+  /**
+   * The server may refuse a retry although an earlier attempt took effect. A refusal that follows an
+   * attempt with an unknown outcome is therefore reported as `outcome_unknown`.
+   */
+  readonly mayRefuseRetry?: boolean | undefined;
 }
 
 /** What readers and consumers need of their client. */

@@ -206,10 +206,12 @@ export class Client {
   }
 
   /**
-   * Has messages for any partitions, and what a consumer has handed out, count together or not at all.
-   * They are committed when `work` has resolved, and its result is given back; where it rejects they are
-   * aborted. Rejects with that, with `producer_fenced` where the transaction was aborted in between, or
-   * with `outcome_unknown` where nobody has said for 30 seconds what became of it.
+   * Commits messages for any partitions and a consumer's offsets atomically when `work` resolves, and
+   * returns its result. If `work` rejects, the transaction is aborted and rejects with the same error.
+   *
+   * Only after `outcome_unknown` may a rejected transaction have been committed. `producer_fenced` means
+   * that it timed out, or that another process has taken its `id`; in the second case this client can
+   * never use that id again.
    */
   transaction<T>(
     work: (transaction: Transaction) => Promise<T>,
@@ -271,7 +273,7 @@ export class Client {
     partition: number,
     method: Method<Request, Answer>,
     request: Omit<Request, keyof PartitionRequest>,
-    { deadlineMs, signal, pin, group }: RequestBounds,
+    { deadlineMs, signal, pin, group, mayRefuseRetry }: RequestBounds,
   ): Promise<Answer> {
     if (group !== undefined) {
       // Where that fails there is a reason, which the attempts below find out.
@@ -304,7 +306,8 @@ export class Client {
     });
     if (ending.kind === "answered") return ending.answer;
     const inDoubt = retry.mayHaveHappened && !method.isRead;
-    throw (ending.kind === "refused" ? refusal : gaveUp)(ending.error!, inDoubt);
+    const isRefused = ending.kind === "refused" && !(inDoubt && mayRefuseRetry);
+    throw (isRefused ? refusal : gaveUp)(ending.error!, inDoubt);
   }
 
   /** @internal Where a request goes. Rejects with `topic_replaced` for a pin of another topic. */

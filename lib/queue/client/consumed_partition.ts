@@ -168,6 +168,8 @@ export class ConsumedPartition {
   committedElsewhere(offset: number): void {
     this.done = Math.max(this.done, offset);
     this.committed = this.wanted = Math.max(this.committed, offset);
+    // Messages may have been delivered during the commit: an abort must rewind only to those.
+    this.openFrom = Math.max(this.openFrom, Math.min(offset, this.handed));
     this.giveUpWhenClean();
   }
 

@@ -1,27 +1,23 @@
 /**
- * Begins and ends transactions. Each transactional id has one at a time, and a new epoch for each: what
- * comes late of an older one is refused everywhere.
+ * `client.transaction`: chooses the transactional id for each call, and connects the transaction with its
+ * consumer. `transactional_producer.ts` has the states of an id.
  */
 
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { type Compression, compressions } from "../batch/compression.ts";
-import {
-  beginProducerMethod,
-  endTransactionMethod,
-  type ProducerIdentity,
-} from "../protocol/mod.ts";
 import type { TransactionAccess } from "./access.ts";
-import type { Consumer, Uncommitted } from "./consumer.ts";
-import { askHome, askHomeOf, homeOf } from "./homes.ts";
+import type { Consumer } from "./consumer.ts";
+import { ConsumerProgress } from "./consumer_progress.ts";
 import { choiceOption, numberOption } from "./options.ts";
 import { Partitioner } from "./partitioner.ts";
-import { OpenTransaction, type Transaction } from "./transaction.ts";
+import type { Transaction } from "./transaction.ts";
+import { TransactionalProducer, type TransactionSettings } from "./transactional_producer.ts";
 
 /** How a transaction is made; all have defaults. */
 export interface TransactionOptions {
   /**
    * Its messages are what the transaction was made of: what it has handed out is done when the transaction
-   * is committed, and handed out again when it is not. Needs `autoCommit: false`.
+   * is committed, and handed out again when it is not. Needs `autoCommit: false`. A consumer
+   * takes part in one transaction at a time.
    */
   readonly consumer?: Consumer;
   /**
@@ -37,19 +33,15 @@ export interface TransactionOptions {
 
 /** The next transaction of an id waits until all know the end of the last one: others go first. */
 const LEAST_IDLE = 3;
-/** Time for the coordinator's decision: it is asked until it answers. */
-const DECISION_MS = 30_000;
-
-/** How a transaction has ended; `unknown`: its coordinator did not answer. */
-type Outcome = "committed" | "aborted" | "unknown";
-const NOTHING: Uncommitted = { partitions: [], lost: null };
 
 export class Transactions {
   private readonly partitioner: Partitioner;
-  /** By the names that programs have given. */
-  private readonly named = new Map<string, Writer>();
+  /** By the names that programs have given. An entry is never removed: it may be fenced. */
+  private readonly named = new Map<string, TransactionalProducer>();
   /** Others that write nothing just now, the one that has rested for longest first. */
-  private readonly idle: Writer[] = [];
+  private readonly idle: TransactionalProducer[] = [];
+  /** The last transaction of each consumer. */
+  private readonly consumers = new WeakMap<Consumer, ConsumerProgress>();
 
   constructor(private readonly client: TransactionAccess) {
     this.partitioner = new Partitioner(client.random);
@@ -61,115 +53,39 @@ export class Transactions {
     { consumer, id, timeoutMs = 30_000, compression = "none" }: TransactionOptions,
   ): Promise<T> {
     const settings = {
-      consumer,
       timeoutMs: Math.ceil(numberOption("timeoutMs", timeoutMs, 1)),
       compression: choiceOption("compression", compression, compressions),
     };
-    if (id !== undefined) {
-      const writer = this.named.get(id) ?? new Writer(this.client, this.partitioner, id);
-      this.named.set(id, writer);
-      return await writer.run(work, settings);
-    }
-    const writer = (this.idle.length < LEAST_IDLE ? undefined : this.idle.shift()) ??
-      new Writer(this.client, this.partitioner, this.client.newRequestId());
+    if (consumer === undefined) return await this.runAs(id, work, { ...settings, progress: null });
+    const previous = this.consumers.get(consumer);
+    const previousEnd = previous?.isActive ? previous.follow() : null;
+    const progress = new ConsumerProgress(consumer);
+    this.consumers.set(consumer, progress);
     try {
-      return await writer.run(work, settings);
+      if (previousEnd !== null) await previousEnd;
+      return await this.runAs(id, work, { ...settings, progress });
     } finally {
-      this.idle.push(writer);
+      progress.end();
     }
   }
-}
 
-interface Settings {
-  readonly consumer: Consumer | undefined;
-  readonly timeoutMs: number;
-  readonly compression: Compression;
-}
-
-/** The producer of one transactional id. */
-class Writer {
-  private producer: ProducerIdentity | null = null;
-  private timeoutMs = 0;
-  /** Ends with the last transaction that was asked for. */
-  private last: Promise<unknown> = Promise.resolve();
-
-  constructor(
-    private readonly client: TransactionAccess,
-    private readonly partitioner: Partitioner,
-    private readonly id: string,
-  ) {}
-
-  run<T>(work: (transaction: Transaction) => Promise<T>, settings: Settings): Promise<T> {
-    const result = this.last.then(() => this.runOne(work, settings));
-    this.last = result.catch(() => {});
-    return result;
-  }
-
-  private async runOne<T>(
+  private async runAs<T>(
+    id: string | undefined,
     work: (transaction: Transaction) => Promise<T>,
-    { consumer, timeoutMs, compression }: Settings,
+    settings: TransactionSettings,
   ): Promise<T> {
-    const { client, partitioner, id } = this;
-    let transaction: OpenTransaction | null = null;
-    let outcome: Outcome = "aborted";
+    const { client, partitioner, named, idle } = this;
+    if (id !== undefined) {
+      const producer = named.get(id) ?? new TransactionalProducer(client, partitioner, id);
+      named.set(id, producer);
+      return await producer.run(work, settings);
+    }
+    const producer = (idle.length < LEAST_IDLE ? undefined : idle.shift()) ??
+      new TransactionalProducer(client, partitioner, null);
     try {
-      const producer = await this.begin(timeoutMs);
-      transaction = new OpenTransaction({ client, partitioner, id, compression }, producer);
-      const result = await work(transaction);
-      const { partitions, lost } = consumer?.handedOut() ?? NOTHING;
-      if (lost !== null) throw lost;
-      const offsets = partitions.map(({ topic, partition, groupId, handedOut }) => {
-        const place = { topic, partition, groupId };
-        return { place, ...handedOut, metadata: null, leaderEpoch: null };
-      });
-      await transaction.finish(offsets.length === 0 ? null : { group: consumer!.group, offsets });
-      outcome = transaction.hasBegun ? await this.decide(true) : "committed";
-      if (outcome !== "committed") throw failure(outcome);
-      for (const [at, { offset }] of offsets.entries()) partitions[at].committedElsewhere(offset);
-      return result;
-    } catch (thrown) {
-      if (transaction !== null) transaction.isOver = true;
-      if (outcome === "aborted" && transaction?.hasBegun) outcome = await this.decide(false);
-      for (const partition of consumer?.handedOut().partitions ?? []) {
-        // The partition's next owner reads the committed offset.
-        if (outcome === "unknown") partition.end();
-        else partition.handOutAgain();
-      }
-      throw thrown;
+      return await producer.run(work, settings);
+    } finally {
+      idle.push(producer);
     }
   }
-
-  private async begin(timeoutMs: number): Promise<ProducerIdentity> {
-    if (this.producer !== null && this.timeoutMs === timeoutMs) return this.producer;
-    const { client, id } = this;
-    const request = { asker: null, id, timeoutMs, former: this.producer };
-    const bounds = { deadlineMs: DECISION_MS };
-    this.timeoutMs = timeoutMs;
-    this.producer = null;
-    return this.producer = await askHome(client, homeOf(id), beginProducerMethod, request, bounds);
-  }
-
-  /** Commits or aborts, and goes on in another epoch. */
-  private async decide(commit: boolean): Promise<Outcome> {
-    const { client, id, producer } = this;
-    if (producer === null) return "unknown";
-    const request = { asker: null, id, ...producer, commit, renew: true };
-    try {
-      this.producer = await askHomeOf(client, id, endTransactionMethod, request, DECISION_MS);
-      return commit ? "committed" : "aborted";
-    } catch (thrown) {
-      this.producer = null;
-      // What is not committed by now never will be: the next one to begin aborts it.
-      return commit && toTrilogError(thrown).outcomeUnknown ? "unknown" : "aborted";
-    }
-  }
-}
-
-function failure(outcome: "aborted" | "unknown"): TrilogError {
-  if (outcome === "unknown") {
-    const state = "its coordinator did not answer";
-    return new TrilogError("outcome_unknown", `Cannot tell whether it was committed: ${state}`);
-  }
-  const state = "it took too long, or another program has taken its id";
-  return new TrilogError("producer_fenced", `Cannot commit transaction: ${state}`);
 }
