@@ -26,6 +26,8 @@ export interface RemoteClusterOptions {
   readonly newNonce: () => string;
   /** Time for one attempt at a request, in milliseconds. */
   readonly attemptMs?: number;
+  /** Whether a connection may have several requests in flight. */
+  readonly isPipelined?: boolean;
 }
 
 const ATTEMPT_MS = 10_000;
@@ -112,6 +114,16 @@ export class RemoteCluster {
     if (address === undefined) {
       throw new TrilogError("unavailable", `Cannot write to ${topic}/${partition}: no leader`);
     }
+    return await this.askAt(address, name, version, request);
+  }
+
+  /** Asks the broker at an address, such as a coordinator. */
+  async askAt<Name extends ApiName>(
+    address: string,
+    name: Name,
+    version: number,
+    request: Asked<Name>,
+  ): Promise<KafkaResponseRead<Name>> {
     return await (await this.connect(address)).ask(name, version, request);
   }
 
@@ -125,7 +137,7 @@ export class RemoteCluster {
     let failure: TrilogError | null = null;
     for (const address of addresses) {
       try {
-        return await (await this.connect(address)).ask(name, version, request);
+        return await this.askAt(address, name, version, request);
       } catch (thrown) {
         failure = toTrilogError(thrown);
       }
@@ -152,8 +164,12 @@ export class RemoteCluster {
   }
 
   private async connect(address: string): Promise<RemoteConnection> {
-    const known = await this.connections.get(address)?.catch(() => null);
+    const before = this.connections.get(address);
+    const known = await before?.catch(() => null);
     if (known?.isOpen) return known;
+    // Concurrent requests share the new connection, which keeps their order.
+    const present = this.connections.get(address);
+    if (present !== before) return await present!;
     const opening = this.open(address);
     this.connections.set(address, opening);
     return await opening;
@@ -162,6 +178,7 @@ export class RemoteCluster {
   private async open(address: string): Promise<RemoteConnection> {
     const { clock, sockets, isPrivate = false, user, newNonce } = this.options;
     const connection = await RemoteConnection.open(address, sockets, clock, this.attemptMs);
+    connection.isPipelined = this.options.isPipelined ?? false;
     if (user === null) return connection;
     try {
       await logIn({ isPrivate, ask: connection.ask.bind(connection) }, user, newNonce());

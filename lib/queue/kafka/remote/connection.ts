@@ -1,4 +1,4 @@
-/** A connection to a broker of a Kafka cluster elsewhere: one request after the other. */
+/** A connection to a broker of a Kafka cluster elsewhere. Responses arrive in the order of requests. */
 
 import type { Clock } from "../../../base/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
@@ -14,7 +14,11 @@ const LARGEST_RESPONSE_BYTES = 64 * 1024 * 1024;
 export class RemoteConnection {
   private readonly reader: FrameReader;
   private correlationId = 0;
-  private last: Promise<unknown> = Promise.resolve();
+  /** Resolve when the last request is written, and when it is answered. */
+  private written: Promise<unknown> = Promise.resolve();
+  private answered: Promise<unknown> = Promise.resolve();
+  /** Whether a request is written before the previous ones are answered. */
+  isPipelined = false;
   /** Whether it can still be used. */
   isOpen = true;
 
@@ -64,37 +68,47 @@ export class RemoteConnection {
     const { address, clock, timeoutMs } = this;
     const message = `Cannot ask ${address}: no answer within ${timeoutMs} ms`;
     const late = () => new TrilogError("deadline_exceeded", message);
-    const answer = this.last.then(async () => {
+    const header = { version, correlationId: ++this.correlationId, clientId: CLIENT_ID };
+    const written = (this.isPipelined ? this.written : this.answered)
+      .then(() => this.write(writeRequest(name, header, request)));
+    this.written = written.catch(() => {});
+    const answer = this.answered.then(async () => {
       try {
-        return await within(clock, timeoutMs, this.exchange(name, version, request), late);
+        const frame = await within(clock, timeoutMs, written.then(() => this.read()), late);
+        return readResponse(name, header, frame);
       } catch (thrown) {
         this.close();
         throw toTrilogError(thrown);
       }
     });
-    this.last = answer.catch(() => {});
+    this.answered = answer.catch(() => {});
     return answer;
   }
 
-  private async exchange<Name extends ApiName>(
-    name: Name,
-    version: number,
-    request: Asked<Name>,
-  ): Promise<KafkaResponseRead<Name>> {
-    const header = { version, correlationId: ++this.correlationId, clientId: CLIENT_ID };
-    let frame: Uint8Array | null = null;
-    if (this.isOpen) {
-      try {
-        for (let rest = writeRequest(name, header, request); rest.length > 0;) {
-          rest = rest.subarray(await this.socket.write(rest));
-        }
-        frame = await this.reader.next(LARGEST_RESPONSE_BYTES);
-      } catch (thrown) {
-        if (thrown instanceof TrilogError) throw thrown;
+  private async write(request: Uint8Array): Promise<void> {
+    if (!this.isOpen) throw this.closed();
+    try {
+      for (let rest = request; rest.length > 0;) {
+        rest = rest.subarray(await this.socket.write(rest));
       }
+    } catch (thrown) {
+      throw thrown instanceof TrilogError ? thrown : this.closed();
     }
-    if (frame !== null) return readResponse(name, header, frame);
+  }
+
+  private async read(): Promise<Uint8Array> {
+    let frame: Uint8Array | null = null;
+    try {
+      if (this.isOpen) frame = await this.reader.next(LARGEST_RESPONSE_BYTES);
+    } catch (thrown) {
+      if (thrown instanceof TrilogError) throw thrown;
+    }
+    if (frame === null) throw this.closed();
+    return frame;
+  }
+
+  private closed(): TrilogError {
     const message = `Cannot ask ${this.address}: the connection was closed`;
-    throw new TrilogError("connection_closed", message);
+    return new TrilogError("connection_closed", message);
   }
 }

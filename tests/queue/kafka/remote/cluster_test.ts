@@ -3,6 +3,7 @@ import { systemClock } from "../../../../lib/base/system_clock.ts";
 import type { Socket } from "../../../../lib/consensus/net/socket.ts";
 import { writeResponse } from "../../../../lib/queue/kafka/frames.ts";
 import { RemoteCluster } from "../../../../lib/queue/kafka/remote/cluster.ts";
+import { VirtualClock } from "../../../virtual_time.ts";
 
 /** The other side of a connection, which says the same whatever it is asked. */
 function answering(bytes: Uint8Array): Socket {
@@ -43,3 +44,31 @@ Deno.test("attack: a target names a partition far beyond those that it has", asy
   assertEquals(cluster.partitionCount("t"), 2);
   cluster.close();
 });
+
+for (const isPipelined of [false, true]) {
+  Deno.test(`concurrent requests share one connection, ${isPipelined ? "with" : "without"} pipelining`, async () => {
+    const clock = new VirtualClock();
+    const writes: number[] = [];
+    const connect = () => {
+      const at = writes.push(0) - 1;
+      const write = ({ length }: Uint8Array) => {
+        writes[at] += 1;
+        return Promise.resolve(length);
+      };
+      const read = () => new Promise<null>(() => {});
+      return Promise.resolve({ ...answering(new Uint8Array(0)), write, read });
+    };
+    const options = { bootstrap: [], clock, sockets: { connect }, user: null, newNonce: () => "" };
+    const cluster = new RemoteCluster({ ...options, attemptMs: 1_000, isPipelined });
+    // The second round finds the connection closed by the timeout of the first.
+    for (let round = 0; round < 2; round += 1) {
+      const asked = [1, 2, 3].map(() => cluster.askAt("target:9092", "ApiVersions", 0, {}));
+      const codes = asked.map((answer) => answer.catch(({ code }) => code));
+      assertEquals(
+        await clock.settle(Promise.all(codes), 10_000),
+        ["deadline_exceeded", "connection_closed", "connection_closed"],
+      );
+    }
+    assertEquals(writes, isPipelined ? [3, 3] : [1, 1]);
+  });
+}
