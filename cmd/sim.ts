@@ -5,6 +5,7 @@ import { wrapped } from "../lib/tools/cli/width.ts";
 import { runSeeds } from "../lib/tools/lab/deno_seeds.ts";
 import { DEPLOYMENT_FAULT_KINDS } from "../lib/tools/sim/deployment/options.ts";
 import { FAULT_KINDS, SYSTEMS } from "../lib/tools/sim/options.ts";
+import { TRANSACTION_FAULT_KINDS } from "../lib/tools/sim/transactions/options.ts";
 
 const flags = {
   seed: { type: "integer", min: 0, required: true, help: "decides everything that happens" },
@@ -31,6 +32,8 @@ export const command = defineCommand({
     "Kinds of cluster:",
     ...listed(DEPLOYMENT_FAULT_KINDS),
     "The system servers is the same with `trilog server`, which grows from one to three.",
+    "The system transactions is a small cluster with transactional clients. Its kinds:",
+    ...listed(TRANSACTION_FAULT_KINDS),
     "",
     "--html writes the page of `trilog lab` with this run in it: the first that failed, or else",
     "the last one. It opens at the broken invariant.",

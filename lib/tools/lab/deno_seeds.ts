@@ -10,6 +10,7 @@ import { DEFAULT_PLAN, type LabSystem, type RunPlan } from "./engine/run_plan.ts
 import { Session } from "./engine/session.ts";
 import { DEPLOYMENT_FAULT_KINDS } from "../sim/deployment/options.ts";
 import { FAULT_KINDS, isDeployment, MACHINE_FAULTS, type SystemName } from "../sim/options.ts";
+import { TRANSACTION_FAULT_KINDS } from "../sim/transactions/options.ts";
 import { shrink } from "../sim/shrink.ts";
 import { type AnyFaultKind, type SimOverrides, type SimResult, simulate } from "../sim/simulate.ts";
 import { pageParts } from "./deno_page.ts";
@@ -124,7 +125,8 @@ function overridesOf({ flags }: SimContext): SimOverrides {
 }
 
 function kindOf(name: string): AnyFaultKind {
-  const kind = [...FAULT_KINDS, ...DEPLOYMENT_FAULT_KINDS].find((kind) => kind === name);
+  const kind = [...FAULT_KINDS, ...DEPLOYMENT_FAULT_KINDS, ...TRANSACTION_FAULT_KINDS]
+    .find((kind) => kind === name);
   if (kind !== undefined) return kind;
   throw new TrilogError("usage", `Cannot simulate fault ${name}: no such kind of fault`);
 }

@@ -9,13 +9,13 @@ import { type LinkOptions, perfectLink } from "./network.ts";
 const GROUP_SYSTEMS = ["atm", "kv", "queue"] as const;
 export type GroupSystemName = typeof GROUP_SYSTEMS[number];
 
-/** `cluster`: whole servers with managers and brokers, see `deployment/`. */
-export const SYSTEMS = [...GROUP_SYSTEMS, "cluster", "servers"] as const;
+/** `cluster`: whole servers with managers and brokers, see `deployment/` and `transactions/`. */
+export const SYSTEMS = [...GROUP_SYSTEMS, "cluster", "servers", "transactions"] as const;
 export type SystemName = typeof SYSTEMS[number];
 
 /** Whether a system is a whole deployment, and not groups on bare hosts. */
 export function isDeployment(system: SystemName): system is Exclude<SystemName, GroupSystemName> {
-  return system === "cluster" || system === "servers";
+  return system === "cluster" || system === "servers" || system === "transactions";
 }
 
 /** What every simulated system has: timing, clocks, disks, and time under faults. */

@@ -42,12 +42,15 @@ export class SimSocket implements Socket {
   private lastArrivalMs = 0;
   /** Pause before the next repetition while the link is cut; 0: nothing is held up. */
   private repeatMs = 0;
+  /** Nothing that this side sends arrives; see {@link hold}. */
+  private isHeld = false;
 
   constructor(
     readonly process: SimProcess,
     private readonly links: Links,
     private readonly random: Prng,
     private readonly onClosed: () => void,
+    private readonly onWritten: (bytes: Uint8Array) => void,
   ) {}
 
   get remote(): string {
@@ -57,6 +60,29 @@ export class SimSocket implements Socket {
   /** Names the other end of the stream. */
   join(other: SimSocket): void {
     this.other = other;
+  }
+
+  /** The other end of the stream. */
+  get peer(): SimSocket {
+    return this.other!;
+  }
+
+  /**
+   * Delays what this side has in flight, and all that it sends later, until the returned function is called.
+   * The later segments, such as the end of the stream, then arrive one retransmission after the others.
+   */
+  hold(): () => void {
+    this.isHeld = true;
+    const first = this.underWay.length;
+    return () => {
+      if (!this.isHeld) return;
+      this.isHeld = false;
+      if (this.repeatMs > 0) return;
+      for (const [at, segment] of this.underWay.entries()) {
+        if (at === first) this.lastArrivalMs += REPEAT_MS;
+        this.sendSegment(segment);
+      }
+    };
   }
 
   read(into: Uint8Array): Promise<number | null> {
@@ -120,6 +146,7 @@ export class SimSocket implements Socket {
   private transmitPart(bytes: Uint8Array): number {
     const part = bytes.subarray(0, this.room());
     this.transmit(part, false);
+    this.onWritten(part);
     return part.length;
   }
 
@@ -155,7 +182,7 @@ export class SimSocket implements Socket {
 
   /** A segment reaches the other machine, or is held up with all behind it. */
   private arrive(segment: Segment): void {
-    if (this.repeatMs > 0 || this.underWay[0] !== segment) return;
+    if (this.isHeld || this.repeatMs > 0 || this.underWay[0] !== segment) return;
     if (!this.links.carries(...this.link)) return this.holdUp();
     this.underWay.shift();
     this.hand(segment);
@@ -173,7 +200,7 @@ export class SimSocket implements Socket {
     this.repeatMs = Math.min(10_000, Math.max(REPEAT_MS, 2 * this.repeatMs));
     this.process.scheduler.after(this.repeatMs, `repeat ${linkOf(...this.link)}`, () => {
       if (this.underWay.length === 0 || this.failure !== null) return;
-      if (!this.links.carries(...this.link)) return this.holdUp();
+      if (this.isHeld || !this.links.carries(...this.link)) return this.holdUp();
       this.repeatMs = 0;
       for (const segment of this.underWay.splice(0)) this.hand(segment);
     });

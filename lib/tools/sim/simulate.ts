@@ -27,6 +27,13 @@ import { optionsOf } from "./seed_options.ts";
 import { NoProgress, type Simulation } from "./simulation.ts";
 import type { Operations } from "./system.ts";
 import type { TlaWriter } from "./tla_trace.ts";
+import { type TransactionFault, transactionScheduleOf } from "./transactions/faults.ts";
+import {
+  TRANSACTION_FAULT_KINDS,
+  type TransactionFaultKind,
+  transactionOptionsOf,
+} from "./transactions/options.ts";
+import { TransactionSimulation } from "./transactions/simulation.ts";
 
 export interface SimResult {
   readonly seed: number;
@@ -45,8 +52,8 @@ export interface SimResult {
   readonly operations: Operations;
 }
 
-export type AnyFault = Fault | DeploymentFault;
-export type AnyFaultKind = FaultKind | DeploymentFaultKind;
+export type AnyFault = Fault | DeploymentFault | TransactionFault;
+export type AnyFaultKind = FaultKind | DeploymentFaultKind | TransactionFaultKind;
 
 export interface SimOverrides {
   readonly options?: Partial<Omit<SimOptions, "system" | "kinds">> & {
@@ -76,11 +83,21 @@ export function planOf(seed: number, { options: given = {}, faults }: SimOverrid
   const { system = "atm", kinds, ...rest } = given;
   const among = <Kind extends AnyFaultKind>(known: readonly Kind[]) =>
     kinds && { kinds: known.filter((kind) => kinds.includes(kind)) };
+  const { faultsMs, faultEveryMs } = rest;
+  const timing = {
+    ...(faultsMs === undefined ? {} : { faultsMs }),
+    ...(faultEveryMs === undefined ? {} : { faultEveryMs }),
+  };
+  if (system === "transactions") {
+    const options = transactionOptionsOf(seed, { ...timing, ...among(TRANSACTION_FAULT_KINDS) });
+    const own = faults as TransactionFault[] ?? transactionScheduleOf(seed, options);
+    const start = () =>
+      new TransactionSimulation(seed, options, own, new Scheduler(MICROTASK_TURNS));
+    return { ...options, faults: own, start };
+  }
   if (isDeployment(system)) {
-    const { faultsMs, faultEveryMs } = rest;
     const options = (system === "cluster" ? deploymentOptionsOf : serverOptionsOf)(seed, {
-      ...(faultsMs === undefined ? {} : { faultsMs }),
-      ...(faultEveryMs === undefined ? {} : { faultEveryMs }),
+      ...timing,
       ...among(DEPLOYMENT_FAULT_KINDS),
     });
     const own = faults as DeploymentFault[] ?? deploymentScheduleOf(seed, options);

@@ -66,6 +66,8 @@ export class SimStreams {
   private readonly listening = new Map<string, SimListener>();
   /** Connections that each process has, to be ended with it. */
   private readonly sockets = new Map<SimProcess, Set<SimSocket>>();
+  /** Called after each write, for faults that wait for a certain request. */
+  onWritten: ((socket: SimSocket, bytes: Uint8Array) => void) | null = null;
 
   constructor(readonly links: Links, private readonly random: Prng) {}
 
@@ -137,7 +139,9 @@ export class SimStreams {
 
   private newSocket(process: SimProcess): SimSocket {
     const forget = () => this.sockets.get(process)?.delete(socket);
-    const socket: SimSocket = new SimSocket(process, this.links, this.random.fork(), forget);
+    const written = (bytes: Uint8Array) => this.onWritten?.(socket, bytes);
+    const random = this.random.fork();
+    const socket: SimSocket = new SimSocket(process, this.links, random, forget, written);
     this.sockets.get(process)?.add(socket);
     return socket;
   }

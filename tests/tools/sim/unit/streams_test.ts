@@ -5,6 +5,7 @@ import { isRefusal } from "../../../../lib/consensus/net/tcp.ts";
 import { goodLinks, Links } from "../../../../lib/tools/sim/links.ts";
 import { SimProcess } from "../../../../lib/tools/sim/process.ts";
 import { Scheduler } from "../../../../lib/tools/sim/scheduler.ts";
+import type { SimSocket } from "../../../../lib/tools/sim/sim_socket.ts";
 import { SimStreams } from "../../../../lib/tools/sim/streams.ts";
 
 /** Machines `a` and `b`, each with a process; `b` listens. */
@@ -123,4 +124,23 @@ Deno.test("a paused process is connected to, and reads when it goes on", async (
   pair.b.resume();
   await pair.scheduler.runUntil(1_010);
   assertEquals(await pair.read(await accepting), { bytes: [...DATA], ended: true });
+});
+
+Deno.test("a held connection delivers late and in order, while others go on", async () => {
+  const pair = new Pair();
+  const [held, heldThere] = await pair.connected();
+  const [other, otherThere] = await pair.connected();
+  await held.write(DATA);
+  const release = (held as SimSocket).hold();
+  await other.write(DATA);
+  const [late, early] = [pair.reader(heldThere), pair.reader(otherThere)];
+  await pair.passes(1_000);
+  held.close();
+  await pair.passes(1_000);
+  assertEquals([late.bytes, early.bytes], [[], [...DATA]]);
+  release();
+  await pair.passes(10);
+  assertEquals(late, { bytes: [...DATA], ended: false });
+  await pair.passes(1_000);
+  assertEquals(late, { bytes: [...DATA], ended: true });
 });
