@@ -235,6 +235,15 @@ export class Client {
   }
 
   /**
+   * Brings the metadata of the topics in use up to date.
+   *
+   * @internal
+   */
+  latestMetadata(): Promise<void> {
+    return this.metadata.latest(REQUEST_MS);
+  }
+
+  /**
    * The topic's partitions; asks the managers where it is not known here.
    *
    * @internal
@@ -367,9 +376,20 @@ export class Client {
     } catch (thrown) {
       const { address } = route;
       const broker = { address, name: this.routing.brokerAt(address) };
+      this.refuseLost(toTrilogError(thrown));
       const error = ofOneServer(address, toTrilogError(thrown));
       throw this.troubles.note(groupId, this.routing.labelOf(groupId), broker, error);
     }
+  }
+
+  /** Throws `wrong_cluster` after a broker's failure if another cluster has replaced this one. */
+  private refuseLost(failure: TrilogError): void {
+    // A server's own client keeps trying: the server itself is a part of the cluster.
+    const lost = this.connections === null ? null : this.managers.loss.errorAfter(failure);
+    if (lost === null) return;
+    // The managers are asked again, because the cluster may return.
+    this.metadata.failed();
+    throw lost;
   }
 
   /**

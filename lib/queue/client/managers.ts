@@ -7,6 +7,7 @@ import type { Random } from "../../base/prng.ts";
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { Failures, stateOf } from "../../base/failures.ts";
 import { gaveUp, refusal, resolvesWithin, Retry } from "../../base/retry.ts";
+import { ClusterLoss } from "./cluster_loss.ts";
 import { LeaderTracker } from "./leader_tracker.ts";
 import { judgeFor, type ServerJudge } from "../protocol/calls.ts";
 import type { Method } from "../protocol/method.ts";
@@ -38,6 +39,7 @@ type Outcome =
   | { readonly address: string; readonly error: TrilogError };
 
 export class Managers {
+  readonly loss: ClusterLoss;
   private readonly tracker: LeaderTracker;
   private readonly names = new Map<string, string>();
 
@@ -52,6 +54,7 @@ export class Managers {
     private readonly bootstrap: readonly string[],
   ) {
     this.tracker = new LeaderTracker(bootstrap, random, true);
+    this.loss = new ClusterLoss(clock, () => this.tracker.candidates);
   }
 
   /** The managers are these now; the leading one first. */
@@ -88,6 +91,7 @@ export class Managers {
     const ending = await retry.run(async (leftMs) => {
       const attemptMs = Math.ceil(Math.min(Math.max(1, leftMs), heldMs ?? ATTEMPT_MS));
       const outcomes = await this.attempt(sent, attemptMs, heldMs === undefined);
+      for (const one of outcomes) this.loss.note(one.address, "error" in one ? one.error : null);
       const last = outcomes[outcomes.length - 1];
       if ("answer" in last) {
         this.tracker.succeeded(last.address);

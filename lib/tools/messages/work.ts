@@ -11,7 +11,7 @@ import { queueFlags } from "../cli/common_flags.ts";
 import type { FlagValues } from "../cli/flags.ts";
 import { printError } from "../cli/terminal.ts";
 import { counted, parseDuration } from "../cli/units.ts";
-import { withClient } from "../operations/queue_client.ts";
+import { reportTrouble, withClient } from "../operations/queue_client.ts";
 import { type Fate, handle, type Handling } from "./deno_job_handling.ts";
 
 const IDLE_LOOK_MS = 100;
@@ -63,7 +63,9 @@ export function workOnTopic(
       lines: flags.batch > 1,
       remark: (text: string) => printError(terminal, text),
     };
-    const counts = await workAll(client.work(topic, options), flags, handling, signal);
+    const notices = reportTrouble(client, terminal);
+    const counts = await workAll(client.work(topic, options), flags, handling, signal)
+      .finally(() => notices.cancel());
     if (json) await terminal.print(JSON.stringify(counts));
     else printError(terminal, summaryOf(counts));
     return signal.aborted ? 130 : 0;

@@ -1,8 +1,10 @@
 /** How the commands that are clients of the queue connect. */
 
 import { unlessAborted } from "../../base/abort.ts";
+import type { Timer } from "../../base/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { listed } from "../../base/listed.ts";
+import { every } from "../../base/periodic.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { Client } from "../../queue/client/client.ts";
 import type { QueueFlags } from "../cli/common_flags.ts";
@@ -44,4 +46,15 @@ export async function withClient<T>(
   } finally {
     client.close();
   }
+}
+
+/** Prints once for each outage why the cluster is unusable, so that waiting does not look idle. */
+export function reportTrouble(client: Client, terminal: Terminal): Timer {
+  let checks = 0;
+  return every(client.clock, NOTICE_MS, () => {
+    const { trouble } = client;
+    checks = trouble === null ? 0 : checks + 1;
+    // An election is over before the second check.
+    if (checks === 2) printError(terminal, `waiting: ${trouble}`);
+  });
 }
