@@ -171,11 +171,12 @@ const fileArgument = { file: { help: "the backup's file", completion: "file" } }
 const backup = defineCommand({
   name: "backup",
   summary: "write topics, users and, with --with-data, all messages to a file",
-  details: "Each partition is taken up to the end it has when its turn comes, while everything\n" +
-    "runs. The file gets its name when it is whole; one of that name is kept, and the backup\n" +
-    "refused, unless --overwrite is given. With messages come the positions of consumer groups,\n" +
-    "and of work groups which jobs are finished.\n" +
-    "Of a topic that is deleted meanwhile it has what was copied before.",
+  details:
+    "Without --with-data the file holds no messages. With it, the file holds the cluster at\n" +
+    "one moment, while everything runs: whole transactions, the committed offsets of consumer\n" +
+    "groups, and the jobs of work groups. Transactions wait a moment for their commits.\n" +
+    "The file gets its name only after it has passed the test of `restore --check`. An existing\n" +
+    "file is kept unless --overwrite is given.",
   examples: [
     "trilog cluster backup topics.backup",
     "trilog cluster backup everything.backup --with-data",
@@ -186,6 +187,11 @@ const backup = defineCommand({
   flags: {
     withData: { type: "boolean", help: "messages, too" },
     overwrite: { type: "boolean", help: "replace the file where it exists" },
+    maxLevel: {
+      type: "integer",
+      min: 2,
+      help: "write a file that releases of this level can read",
+    },
     ...queueFlags,
   },
   run: backUpTo,
@@ -195,11 +201,19 @@ const restore = defineCommand({
   name: "restore",
   summary: "create the topics of a backup, with the messages that are in it",
   details: "None of the topics may exist. Keys, values, headers, times and offsets become what\n" +
-    "they were; no other producer may write to them meanwhile. To repeat a restore that\n" +
-    "was interrupted, delete its topics first.",
-  examples: ["trilog cluster restore topics.backup", "trilog cluster restore all.backup --json"],
+    "they were. The topics stay closed to clients until everything is restored. If a restore\n" +
+    "is interrupted, the same command resumes it.",
+  examples: [
+    "trilog cluster restore all.backup",
+    "trilog cluster restore all.backup --check",
+    "trilog cluster restore all.backup --abandon",
+  ],
   positionals: fileArgument,
-  flags: queueFlags,
+  flags: {
+    check: { type: "boolean", help: "only verify that the file can be restored; needs no cluster" },
+    abandon: { type: "boolean", help: "delete what an unfinished restore of the file has created" },
+    ...queueFlags,
+  },
   run: restoreFrom,
 });
 

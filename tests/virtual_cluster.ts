@@ -45,10 +45,15 @@ export class VirtualCluster extends VirtualTime {
     this.program = new ClientProcess(this.deployment, "program", this.random.fork());
   }
 
-  /** Resolves when all brokers are registered. */
-  static async start(seed: number, more: Partial<DeploymentOptions> = {}): Promise<VirtualCluster> {
+  /** Resolves when all brokers are registered. `maxLevel`: the highest level that servers know. */
+  static async start(
+    seed: number,
+    more: Partial<DeploymentOptions> = {},
+    maxLevel?: number,
+  ): Promise<VirtualCluster> {
     const cluster = new VirtualCluster(seed, more);
     const { deployment } = cluster;
+    for (const machine of deployment.machines) machine.maxLevel = maxLevel ?? machine.maxLevel;
     deployment.start();
     const { length } = deployment.brokers.filter(({ part }) => part !== "spare");
     const areKnown = () => deployment.metadata?.brokers.size === length;

@@ -4,6 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { assertFails, eventually, type Harness, processes } from "./harness.ts";
 import { asText, type ClusterShape, numberedLines, QueueCluster } from "./queue_cluster.ts";
+import { Servers } from "./servers.ts";
 
 /** Everything a topic holds: offsets, keys, times, headers and values. */
 async function everything(cluster: QueueCluster, topic: string): Promise<string[]> {
@@ -143,4 +144,46 @@ processes.test("settings of topics and work groups come back; a cluster of a low
   const refused = await low.run(["cluster", "restore", file]);
   assertFails(refused, 1, "the cluster is of level 1, which does not have that yet");
   assertEquals(await low.done(["topic", "list"]), "");
+});
+
+processes.test("programs of a lost cluster end with an error, and its backup is checked and restored", async (harness) => {
+  const servers = new Servers(harness);
+  const { cluster, addresses: [address] } = servers;
+  const lost = await servers.started(1);
+  await cluster.done(["topic", "create", "prices", "--compact"]);
+  await cluster.done(["produce", "prices", "--key-separator", ":"], "a:1\n");
+  const programs = [
+    cluster.start("consume", "prices", "--follow"),
+    cluster.start("consume", "prices", "--follow", "--group", "readers"),
+    harness.start(
+      "work",
+      "prices",
+      "--bootstrap",
+      address,
+      "--group",
+      "workers",
+      "--",
+      "echo",
+      "1",
+    ),
+  ];
+  for (const program of programs) await program.line("stdout", /1/);
+  const [file, settings] = ["all.backup", "settings.backup"].map((name) =>
+    harness.temporaryPath(name)
+  );
+  await cluster.done(["cluster", "backup", file, "--with-data"]);
+  const { stderr } = await cluster.run(["cluster", "backup", settings]);
+  assertStringIncludes(stderr, "this backup holds no messages");
+  await lost.kill();
+  const checked = await harness.done(["cluster", "restore", file, "--check"]);
+  assertStringIncludes(checked, "can be restored: 1 topic and 1 message");
+  await programs[2].line("stderr", /^waiting: /);
+
+  const data = harness.temporaryDirectory();
+  await harness.start("server", "--listen", address, "--data", data).line("stderr", /registered/);
+  for (const program of programs) await program.fails(1, "wrong_cluster");
+  const abandoned = await cluster.json("cluster", "restore", file, "--abandon");
+  assertEquals(abandoned, { file, deleted: [] });
+  await cluster.done(["cluster", "restore", file]);
+  assertEquals(await cluster.done(["consume", "prices"]), "1\n");
 });

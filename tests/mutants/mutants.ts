@@ -1,6 +1,7 @@
 /** All mutants. */
 
 import { addressMutants } from "./addresses.ts";
+import { backupMutants } from "./backups.ts";
 import { joinMutants } from "./joins.ts";
 import { journalMutants } from "./journal.ts";
 import type { Mutant } from "./mutant.ts";
@@ -13,6 +14,7 @@ import { storageMutants } from "./storage.ts";
 export const MUTANTS: readonly Mutant[] = [
   ...raftMutants,
   ...storageMutants,
+  ...backupMutants,
   ...journalMutants,
   ...replicaMutants,
   ...joinMutants,

@@ -16,10 +16,12 @@ import { Client } from "../client/client.ts";
 import {
   advanceMethod,
   type Assignments,
+  backupFetchMethod,
   closeTransactionsMethod,
   committedOffsetMethod,
   compactedMethod,
   consumerPositionMethod,
+  cutPartitionMethod,
   deleteConsumerMethod,
   dequeueMethod,
   fetchMethod,
@@ -34,7 +36,9 @@ import {
   type Method,
   metricsMethod,
   produceMethod,
+  renewPinMethod,
   type RequestOf,
+  restoreBatchesMethod,
   restoreMethod,
   surveyMethod,
   traceMethod,
@@ -61,6 +65,7 @@ import { type Heartbeat, ManagerLink } from "./manager_link.ts";
 import { OffsetCleaning } from "./offset_cleaning.ts";
 import { committedOffset, compacted, listOffsets, lostOffsets } from "./offsets.ts";
 import { takesPart } from "./participation.ts";
+import { PartitionBackups } from "./partition_backups.ts";
 import { keptPositions, type PositionHandler, Positions } from "./positions.ts";
 import { advance, produce, restore } from "./producing.ts";
 import { releaseFor, releaseMethod } from "./rebuilding.ts";
@@ -285,6 +290,19 @@ export class Broker {
     });
   }
 
+  private serveBackups(): void {
+    const backups = new PartitionBackups(this.positions, this.assignments);
+    this.handle(cutPartitionMethod, "admin", (at, request) => backups.cut(at, request));
+    this.handle(renewPinMethod, "admin", (at, request) => backups.renewPin(at, request));
+    this.handle(backupFetchMethod, "admin", (at, request) => backups.fetch(at, request));
+    this.handle(restoreBatchesMethod, "admin", (at, request) => backups.restore(at, request));
+    this.handle(restoreMethod, "admin", async (partition, request) => {
+      partition.requireLeader("restore");
+      await backups.requireLevel(partition, HOMES_SINCE);
+      return await restore(partition, request);
+    });
+  }
+
   private serve(): void {
     this.serveMessages();
     this.handle(listOffsetsMethod, "consume", (...asked) => listOffsets(asked[0], asked[1]));
@@ -298,7 +316,7 @@ export class Broker {
     this.handlePositions(committedOffsetMethod, committedOffset);
     this.handle(surveyMethod, "admin", (partition) => Promise.resolve(survey(partition)));
     this.handle(advanceMethod, "admin", advance);
-    this.handle(restoreMethod, "admin", restore);
+    this.serveBackups();
     this.handle(releaseMethod, "admin", (at, _, { caller }) => releaseFor(at, caller, this.clock));
     const { rpc } = this.process;
     serve(rpc, keptPositionsMethod, async (request) => {
@@ -480,7 +498,7 @@ export class Broker {
       const isOther = home !== null || !replica.diskFull && this.retention.hasSeen(partition);
       if (!isDue && isOther) continue;
       const assigned = this.assignments.replica(partition.groupId);
-      if (assigned === undefined) continue;
+      if (assigned === undefined || assigned.isRestoring) continue;
       this.retention.lookAfter(partition, assigned.settings);
       if (assigned.untilDone) this.finished.lookAfter(partition);
       void partition.participation.lookAfter();

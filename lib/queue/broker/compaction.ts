@@ -25,6 +25,7 @@ import type { Entry } from "../../consensus/raft/types.ts";
 import { type CommandOf, decodeCommand, encodeCommand, isBatch } from "../partition/commands.ts";
 import { LiveBatches, type Placed, type Source } from "../partition/live_batches.ts";
 import type { CompactionSettings } from "../protocol/mod.ts";
+import { isPinned } from "./backup_pins.ts";
 import { holding, isAborted, stored, unwritten } from "./fetching.ts";
 import { changeBounds, type ServedPartition } from "./served_partition.ts";
 
@@ -113,6 +114,7 @@ export class Compaction {
     }
     if (replica.level < COMPACTED_SINCE) return void restFor(REST_MS);
     await replica.readBarrier();
+    if (isPinned(partition)) return void restFor(REST_MS);
     logger.debug("compacting", { partition: partition.label });
     const dropped = await new Round(partition, looked, clock, random).run();
     if (dropped === null) return void restFor(Math.min(looked.settings.lagMs, REST_MS));

@@ -18,6 +18,7 @@ export const dequeue: PositionHandler<typeof dequeueMethod> = async (
   positions,
 ) => {
   partition.requireLeader("consume from");
+  partition.requireOpen("consume from");
   const command = { kind: "dequeue", consumer, requestId, turn } as const;
   const { offset, skipped } = dequeueAnswer.decode(await positions.change(partition, command));
   if (partition.budget.isSpent) await partition.budget.room();

@@ -139,6 +139,7 @@ export class Fetching {
  */
 export function mayLag(partition: ServedPartition, offset: number): boolean {
   partition.requireLeader("fetch from");
+  partition.requireOpen("fetch from");
   return offset > partition.machine.endOffset || !partition.replica.divergence.mayShow;
 }
 

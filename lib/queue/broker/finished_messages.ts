@@ -6,6 +6,7 @@
 import { Chores } from "../../base/chores.ts";
 import type { Logger } from "../../base/logger.ts";
 import { encodeCommand } from "../partition/commands.ts";
+import { isPinned } from "./backup_pins.ts";
 import type { Positions } from "./positions.ts";
 import { drops, segmentsOf } from "./retention.ts";
 import type { ServedPartition } from "./served_partition.ts";
@@ -37,7 +38,7 @@ export class FinishedMessages {
     const index = endsOf(partition).findLast((first) =>
       partition.machine.offsetFrom(first) <= finished
     );
-    if (index === undefined) return;
+    if (index === undefined || isPinned(partition)) return;
     const before = partition.machine.offsetFrom(index);
     this.logger.info("dropping finished messages", { partition: partition.label, before });
     await partition.replica.propose(encodeCommand({ kind: "trim", index }));

@@ -70,8 +70,11 @@ export function serveTransactions({ access, queue, handle, keeperOf }: Transacti
     access.authorizeSomewhere(principal, "produce");
     const keeper = await keeperOf(home);
     requireOwn(access, home, id, principal);
-    requireWaiting(call);
-    return await keeper.end({ id, producerId, producerEpoch, commit }, renew);
+    const end = () => {
+      requireWaiting(call);
+      return keeper.end({ id, producerId, producerEpoch, commit }, renew);
+    };
+    return await (commit ? keeper.commits.pass(end) : end());
   });
   handle(keepOffsetsMethod, async (home, request, call) => {
     const { principal } = speaking(call, request.asker, keepOffsetsMethod.name);

@@ -131,7 +131,7 @@ export async function runAtHome({ replica }: ServedPartition, command: HomeComma
   throw new TrilogError("not_leader", "Cannot change the group: another broker leads by now");
 }
 
-function noSuchPlace(
+export function noSuchPlace(
   act: string,
   { topic, partition }: Omit<LaneName, "group">,
 ): TrilogError {

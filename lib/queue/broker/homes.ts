@@ -43,6 +43,7 @@ import {
   type RequestOf,
   resetWorkMethod,
   restoreLaneMethod,
+  saveJobsMethod,
   saveLaneMethod,
   traceJobMethod,
   workMethod,
@@ -53,6 +54,7 @@ import { encodeCommand, groupAnswer, type PositionCommand } from "../partition/c
 import { type GroupOffsets, offsetMethods } from "./group_offsets.ts";
 import { takesPart } from "./participation.ts";
 import type { KeptTables } from "./positions.ts";
+import { jobsPage, serveHomeBackups } from "./home_backups.ts";
 import { serveTransactions } from "./home_transactions.ts";
 import {
   describedWork,
@@ -112,11 +114,23 @@ export class Homes {
       return this.leadership(home).then(({ members }) => members.answer(method, request, made));
     });
     this.servePositions();
+    this.serveBackups();
     serveTransactions({
       access,
       queue,
       handle: this.handle.bind(this),
       keeperOf: async (home) => (await this.leadership(home)).transactions,
+    });
+  }
+
+  private serveBackups(): void {
+    this.handleGroup(saveJobsMethod, (home, _, request) => jobsPage(home, request));
+    serveHomeBackups({
+      ...this.options,
+      handle: this.handle.bind(this),
+      keeperOf: async (home) => (await this.leadership(home)).transactions,
+      loadGroups: async (home) => await (await this.leadership(home)).members.ready(),
+      wake: async (home) => (await this.coordinator(home)).wake(),
     });
   }
 

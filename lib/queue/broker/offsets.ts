@@ -22,6 +22,7 @@ export async function listOffsets(
   reads: Reads = "committed",
 ): Promise<AnswerOf<typeof listOffsetsMethod>> {
   partition.requireLeader("list offsets of");
+  partition.requireOpen("list offsets of");
   const { replica } = partition;
   if (request.at === "time") {
     return await partition.searches.run("time", async () => {

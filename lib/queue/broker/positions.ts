@@ -287,8 +287,9 @@ function readableFrom(partition: ServedPartition, offset: number): number {
 }
 
 /** Whether all messages from the first on are there: no compaction or aborted transaction left any out. */
-export function isWhole({ machine: { places, transactions } }: ServedPartition): boolean {
-  return places.isEmpty && !transactions.hasAborted;
+export function isWhole({ machine }: ServedPartition): boolean {
+  const { places, transactions, backups, startOffset } = machine;
+  return places.isEmpty && !transactions.hasAborted && backups.sparseTo <= startOffset;
 }
 
 function placeOf({ topic, partition, groupId }: ServedPartition): Place {

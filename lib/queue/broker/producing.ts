@@ -13,13 +13,7 @@ import { recordsAsStored, validateBatch, validateStored } from "../batch/batch_r
 import type { AnswerOf, RequestOf } from "../protocol/method.ts";
 import type { advanceMethod, produceMethod, restoreMethod } from "../protocol/mod.ts";
 import { produceAnswer } from "../partition/commands.ts";
-import { COMPACTED_SINCE } from "./compaction.ts";
-import {
-  changeBounds,
-  type PartitionHandler,
-  raiseLevel,
-  type ServedPartition,
-} from "./served_partition.ts";
+import { changeBounds, type PartitionHandler, type ServedPartition } from "./served_partition.ts";
 
 /** Appends one batch; resolves when it is committed, or with `acks: "leader"` when it is logged. */
 export async function produce(
@@ -35,6 +29,7 @@ export async function produce(
 /** The header of a batch that the partition may take; throws where it may not. */
 export function checkBatch(partition: ServedPartition, batch: Uint8Array): BatchHeader {
   partition.requireLeader("produce to");
+  partition.requireOpen("produce to");
   if (batch.length > limits.batchBytes) {
     throw new TrilogError(
       "message_too_large",
@@ -96,14 +91,15 @@ export async function appendChecked(
 /** Leaves offsets out: the next message gets the one that is asked for. */
 export const advance: PartitionHandler<typeof advanceMethod> = async (partition, { offset }) => {
   partition.requireLeader("advance");
+  partition.requireOpen("advance");
   return await changeBounds(partition, { kind: "advance", offset });
 };
 
 /** Takes a batch of a backup, whose offsets stay. */
 export const restore: PartitionHandler<typeof restoreMethod> = async (partition, { batch }) => {
   partition.requireLeader("restore");
+  partition.requireOpen("restore");
   validateStored(batch);
-  await raiseLevel(partition, COMPACTED_SINCE);
   return await changeBounds(partition, { kind: "restore", batch });
 };
 

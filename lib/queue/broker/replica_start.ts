@@ -49,6 +49,10 @@ export function startReplica(
   });
   const partition = new ServedPartition(notes, machine, replica, options.clock, home);
   partition.compaction = () => options.assignments.replica(notes.groupId)?.compaction ?? null;
+  // Until its first assignments arrive, a broker keeps a partition closed that only a restore wrote.
+  partition.isRestoring = () =>
+    options.assignments.replica(notes.groupId)?.isRestoring ??
+      (machine.endOffset > 0 && machine.endOffset === machine.backups.restoredTo);
   if (options.coordinators !== undefined) {
     partition.participation.coordinators = options.coordinators;
   }

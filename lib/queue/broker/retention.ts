@@ -208,6 +208,7 @@ function dropBefore(replica: Replica, index: number): boolean {
  */
 export async function deleteBefore(partition: ServedPartition, offset: number): Promise<number> {
   partition.requireLeader("delete messages of");
+  partition.requireOpen("delete messages of");
   const { machine, replica } = partition;
   await replica.readBarrier();
   if (offset > machine.endOffset) {

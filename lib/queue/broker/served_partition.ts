@@ -41,6 +41,8 @@ export class ServedPartition implements PartitionIdentity {
   readonly partition: number;
   /** How its topic is compacted by key, as far as this broker has heard; null: it is not. */
   compaction: () => CompactionSettings | null = () => null;
+  /** Whether a restore is filling its topic, as far as this broker knows. */
+  isRestoring: () => boolean = () => false;
   /** A change of the membership that this broker asked for is under way. */
   changingMembers = false;
   /** Each takes milliseconds: thousands at once would keep the process from all other work. */
@@ -112,6 +114,13 @@ export class ServedPartition implements PartitionIdentity {
     const leader = this.replica.leaderAddress();
     const message = `Cannot ${act} ${this.label}: ${this.whyNot(leader)}`;
     throw new TrilogError("not_leader", message, { leader });
+  }
+
+  /** Throws `unavailable` while a restore is filling the topic. */
+  requireOpen(act: string): void {
+    if (!this.isRestoring()) return;
+    const reason = "its topic is closed until `trilog cluster restore` has finished";
+    throw new TrilogError("unavailable", `Cannot ${act} ${this.label}: ${reason}`);
   }
 
   leadsIn(term: number): boolean {

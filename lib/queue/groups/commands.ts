@@ -47,6 +47,8 @@ const shapes = {
   forget: shape(5, { groupIds: t.list(t.token) }),
   /** What a backup has of the group's work in a partition. One that it has stays as it is. */
   restore_lane: shape(8, { group: t.name, groupId: t.token, lane: savedLane }),
+  /** Feature level 3: one page of such work. It applies only where the previous page ended. */
+  restore_jobs: shape(40, { group: t.name, groupId: t.token, page: savedLane }),
   /** A command of `metadata/group_commands.ts`, with the answer that it has there. */
   members: shape(9, { command: t.binary }),
   /** Partitions of topics that groups consume, by name; null: there is no such topic. */

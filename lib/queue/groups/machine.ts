@@ -251,6 +251,8 @@ export class GroupMachine implements StateMachine {
         const { topic, partition } = lane;
         return this.newLane({ topic, partition, groupId, group, table: WorkTable.of(lane) });
       }
+      case "restore_jobs":
+        return this.restoreJobs(command, levelOf(context));
       case "reset":
         for (const { offset, ...place } of command.places) {
           const known = this.groups.get(command.group)?.lanes.get(place.groupId);
@@ -330,6 +332,19 @@ export class GroupMachine implements StateMachine {
       ...group,
       deletedTopics: [...known, topic].slice(-MAX_DELETED_TOPICS),
     });
+  }
+
+  private restoreJobs({ group, groupId, page }: CommandOf<"restore_jobs">, level: number): void {
+    if (level < THIRD_LEVEL) {
+      throw new TrilogError("malformed", "Cannot decode command of groups: its kind is unknown");
+    }
+    const { topic, partition } = page;
+    const known = this.groups.get(group)?.lanes.get(groupId);
+    if (known !== undefined && (known.table.next !== page.first || page.jobs.length === 0)) return;
+    known?.table.extend(page.jobs);
+    // Under a new number, the leader discards what it has cached of the shorter table.
+    if (known !== undefined) this.removeLane(known);
+    this.newLane({ topic, partition, groupId, group, table: known?.table ?? WorkTable.of(page) });
   }
 
   /** Does nothing where there is no such group, or where it has the partition. */

@@ -190,7 +190,7 @@ export class MemberKeeper {
     return replicate(this.options, command, `Cannot change groups: ${DEPOSED}`);
   }
 
-  private ready(): Promise<void> {
+  ready(): Promise<void> {
     this.preparing ??= this.prepare().catch((thrown) => {
       this.preparing = null;
       throw thrown;

@@ -20,6 +20,7 @@ import {
 import type { EndedTransaction } from "../protocol/transactions.ts";
 import { HOMES } from "../protocol/work.ts";
 import { type CommandOf, type HomeCommand } from "./commands.ts";
+import { CommitBarrier } from "./commit_barrier.ts";
 import { heldAnswer } from "./held_offsets.ts";
 import { replicate } from "./leadership.ts";
 import { Markers, type MarkersOptions } from "./markers.ts";
@@ -45,6 +46,8 @@ const LOOK_MS = 1_000;
 const NOTED_AT_ONCE = 1_000;
 
 export class TransactionKeeper {
+  /** Every commit passes it, so that a backup can delay commits. */
+  readonly commits: CommitBarrier;
   private readonly markers: Markers;
   /** By producer with held offsets: since when this leader has seen no new offset of it. */
   private silentSince = new Map<number, number>();
@@ -60,6 +63,7 @@ export class TransactionKeeper {
   constructor(private readonly options: TransactionKeeperOptions) {
     const { clock, machine, stampMs } = options;
     this.markers = new Markers(options);
+    this.commits = new CommitBarrier(options, (id, index) => this.closed.get(id) === index);
     this.changes = new Changes(clock);
     this.beganMs = stampMs();
     const isBusy = () => this.closed.size > 0 || machine.transactions.unfinished.length > 0;

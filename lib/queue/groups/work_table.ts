@@ -76,16 +76,25 @@ export class WorkTable {
     return new WorkTable({ first, finished, lost, jobs: writeJobs(map), letterPartitions: 0 });
   }
 
-  /** What {@link of} needs. */
-  save(): SavedTable {
-    const jobs = [...this.list()].map(({ from, to, state, tries, mark }) => {
+  /** Appends the next page of a backup. */
+  extend(jobs: SavedTable["jobs"]): void {
+    for (const { count, state, tries, stampMs } of jobs) {
+      if (count > 0) this.jobs.append(this.next + count, tagOf(state, tries), stampMs);
+      if (state !== "finished") this.counts[state] += count;
+    }
+  }
+
+  /** What {@link of} needs; or a page of at most `limit` spans that begins at `start` or later. */
+  save(start = 0, limit = Infinity): SavedTable {
+    const first = Math.max(start, this.first);
+    const jobs = [...this.list(first).take(limit)].map(({ from, to, state, tries, mark }) => {
       const count = to - from;
       // Whether it gets done is not known: the try does not count.
       return state === "taken"
         ? { count, state: "waiting" as const, tries: tries - 1, stampMs: 0 }
         : { count, state, tries, stampMs: mark };
     });
-    return { first: this.first, finished: this.count("finished"), lost: this.lost, jobs };
+    return { first, finished: this.count("finished"), lost: this.lost, jobs };
   }
 
   /** All before it are finished. */

@@ -43,6 +43,7 @@ import { type Check, Leadership, type ManagerNode, serveCommand } from "./leader
 import { Liveness, type LivenessSettings } from "./liveness.ts";
 import { MovedGroups } from "./moved_groups.ts";
 import { RegistrationUses, serveRegistrations } from "./registration_service.ts";
+import { serveRestores } from "./restore_service.ts";
 import { UpkeepService, type UpkeepSettings } from "./upkeep_service.ts";
 import { UserService } from "./user_service.ts";
 
@@ -263,6 +264,7 @@ export class Manager {
     });
     serveRegistrations(rpc, machine, leadership, gate, this.registrationUses);
     serveManagerChanges(context);
+    serveRestores(context);
     if (levels !== undefined) serveLevel(context, levels);
     serveDelegated(this.options.rpc);
     serve(rpc, protocol.registerBrokerMethod, (request) => brokers.register(request), "peers");

@@ -16,6 +16,7 @@ import {
   setPassword,
   usersVersion,
 } from "../metadata/users.ts";
+import { openRestore } from "../metadata/restores.ts";
 import { sortedValues } from "../metadata/state.ts";
 import {
   addUserMethod,
@@ -150,7 +151,9 @@ function mayAddUser({ appliedIndex, store, repair }: NonNullable<ManagerNode["re
       const entries = repair.read(next, PART_BYTES);
       if (entries === null) return true;
       // A command holds its name as it is.
-      if (entries.some(({ data }) => displayText(data).includes(addUser.name))) return true;
+      const addsUser = (text: string) =>
+        text.includes(addUser.name) || text.includes(openRestore.name);
+      if (entries.some(({ data }) => addsUser(displayText(data)))) return true;
       next += entries.length;
     }
     return false;
@@ -167,7 +170,7 @@ const MOST_BYTES = 64;
  * Clients compute verifiers, and every server keeps them. It computes as many rounds as they say, at
  * a stretch, where a password comes as it is (HTTP, SASL PLAIN).
  */
-function refuseCostlyVerifiers(verifiers: UserVerifiers): void {
+export function refuseCostlyVerifiers(verifiers: UserVerifiers): void {
   for (const { salt, iterations, storedKey, serverKey } of Object.values(verifiers)) {
     const isRight = iterations >= LEAST_ITERATIONS && iterations <= MOST_ITERATIONS &&
       [salt, storedKey, serverKey].every(({ length }) => length <= MOST_BYTES);

@@ -28,6 +28,7 @@ import { skipVersions } from "./recovery_skip.ts";
 import { place, rearrange } from "./moves.ts";
 import { recover } from "./recoveries.ts";
 import { report } from "./reports.ts";
+import { restoreCommands } from "./restores.ts";
 import { forget, noteUses, register, retireConsumer } from "./registrations.ts";
 import { type Items, sections } from "./sections.ts";
 import { keepSilences } from "./silences.ts";
@@ -50,6 +51,7 @@ const commandList: readonly AnyCommand[] = [
   createConfiguredTopic,
   configureTopic,
   deleteTopic,
+  ...restoreCommands,
   place,
   report,
   register,

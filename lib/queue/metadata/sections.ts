@@ -10,7 +10,7 @@ import * as t from "../../base/codec.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { keptMoment } from "../protocol/history.ts";
-import { nodeNumber } from "../protocol/mod.ts";
+import { nodeNumber, restoredTopic } from "../protocol/mod.ts";
 import { auditEntry, userRecord } from "../protocol/users.ts";
 import { groupCodec, kafkaGroupCodec, undatedGroupCodec } from "./group_records.ts";
 import { topicOptions } from "../protocol/topic_options.ts";
@@ -22,6 +22,7 @@ import {
   recoveryCodec,
   registrationCodec,
   sortedValues,
+  stagedUserCodec,
   tombstoneCodec,
   topicCodec,
 } from "./state.ts";
@@ -105,6 +106,11 @@ export const sections: readonly Section[] = [
     add: (state, entry) => state.audit.push(entry),
   }),
   optional(valueSection("topic_options", t.name, topicOptions, (state) => state.topicOptions)),
+  optional(recordSection("restores", restoredTopic, "topic", (state) => state.restoredTopics)),
+  optional(listSection("staged_users", stagedUserCodec, {
+    all: (state) => sortedValues(state.stagedUsers),
+    add: (state, one) => state.stagedUsers.set(one.key, { ...one, user: ownCopy(one.user) }),
+  })),
   optional(listSection("history", keptMoment, {
     all: (state) => state.history.list,
     add: (state, moment) => state.history.add(moment),

@@ -9,9 +9,14 @@ import * as t from "../../base/codec.ts";
 import { THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { partitionFields } from "../protocol/method.ts";
-import { type KeptMoment, type NodeNumber, topicSettings } from "../protocol/mod.ts";
+import {
+  type KeptMoment,
+  type NodeNumber,
+  type RestoredTopic,
+  topicSettings,
+} from "../protocol/mod.ts";
 import { outlivesTopic, type TopicOption } from "../protocol/topic_options.ts";
-import type { AuditEntry, UserRecord } from "../protocol/users.ts";
+import { type AuditEntry, type UserRecord, userRecord } from "../protocol/users.ts";
 import type { ConsumerGroup, KafkaGroup } from "./group_records.ts";
 import { AnsweredRequests } from "./requests.ts";
 import { HOMES_TOPIC } from "../protocol/work.ts";
@@ -124,6 +129,15 @@ export type Registration = t.Decoded<typeof fullRegistration>;
 /** Uses were not noted at first. */
 export const registrationCodec = t.grown(fullRegistration, { fields: 6, added: [0] });
 
+export const stagedUserCodec = t.record({
+  /** The restore's id, a space, and the user's name. */
+  key: t.text,
+  restoreId: t.token,
+  user: userRecord,
+});
+/** A user whom a restore will add when it opens its topics; see `restores.ts`. */
+export type StagedUser = t.Decoded<typeof stagedUserCodec>;
+
 /** A partition with the topic it belongs to. */
 export interface PlacedPartition {
   readonly topic: Topic;
@@ -200,6 +214,9 @@ export class MetadataState {
   readonly topics = new Map<string, Topic>();
   /** Settings beside retention, of topics that have some; sorted by name. */
   readonly topicOptions = new Map<string, readonly TopicOption[]>();
+  /** The topics of restores that have not ended, by name. */
+  readonly restoredTopics = new Map<string, RestoredTopic>();
+  readonly stagedUsers = new Map<string, StagedUser>();
   /** Stamps of deletions that this manager has applied, by name: no part of the state. */
   readonly deletedTopics = new Map<string, number>();
   readonly tombstones = new Map<string, Tombstone>();
@@ -284,6 +301,7 @@ export class MetadataState {
     this.partitionCount -= topic.partitions.length;
     this.topics.delete(topic.name);
     this.topicNames.delete(topic.number);
+    this.restoredTopics.delete(topic.name);
     const lasting = this.topicOptions.get(topic.name)?.filter(outlivesTopic) ?? [];
     if (lasting.length > 0) this.topicOptions.set(topic.name, lasting);
     else this.topicOptions.delete(topic.name);

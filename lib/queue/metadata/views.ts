@@ -74,7 +74,7 @@ export function assignmentsView(state: MetadataView, replicaId: string): Assignm
 }
 
 function assignedOf(
-  { recoveries, topicOptions }: MetadataView,
+  { recoveries, topicOptions, restoredTopics }: MetadataView,
   topic: Topic,
   replicaId: string,
 ): Assignments["replicas"][number][] {
@@ -104,6 +104,7 @@ function assignedOf(
       recovery: survives ? { endOffset: recovery.endOffset } : null,
       untilDone,
       compaction,
+      isRestoring: restoredTopics.get(topic.name)?.isOpen === false,
     }];
   });
 }

@@ -9,7 +9,7 @@
 
 import * as t from "../../base/codec.ts";
 import { isErrorCode, TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, SECOND_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 
 /** What a member of a group claims a partition with. */
@@ -104,6 +104,17 @@ const forms = {
   /** A backup's batch of a compacted partition: it follows all others, with the offsets that it had. */
   restore: form(16, { batch: t.binary }, SECOND_LEVEL),
   /**
+   * A restore appends a batch at `offset`, or without a batch moves the end there. It applies only if
+   * the partition ends at `after`, and has no effect if it was applied before.
+   */
+  restore_at: form(40, {
+    after: t.whole,
+    offset: t.whole,
+    batch: t.nullable(t.binary),
+  }, THIRD_LEVEL),
+  /** A backup pins the partition for `pinMs`, or releases its pin with 0. See backup_state.ts. */
+  pin: form(41, { backupId: t.token, pinMs: t.whole, isRenewal: t.flag }, THIRD_LEVEL),
+  /**
    * Compaction: what is left of some batches that follow each other, as one batch with their offsets. It
    * stands for them from now on. See places.ts.
    */
@@ -174,6 +185,7 @@ export function batchIn(data: Uint8Array): Uint8Array {
   if (isBatch(data)) return data;
   const command = decodeCommand(data);
   if (command.kind === "place" || command.kind === "restore") return command.batch;
+  if (command.kind === "restore_at" && command.batch !== null) return command.batch;
   throw new TrilogError("malformed", "Cannot read batch: its entry holds a command");
 }
 

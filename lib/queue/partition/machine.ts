@@ -17,6 +17,7 @@ import {
   requireNoTransaction,
 } from "../batch/batch_header.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
+import { BackupState } from "./backup_state.ts";
 import {
   answered,
   boundsAnswer,
@@ -45,8 +46,8 @@ const HIGHEST_ADVANCE = 2 ** 52;
 const SNAPSHOT_VERSION = 2;
 /** It had one list of producers, and requests as producers with one batch. */
 const FIRST_VERSION = 1;
-/** The last is there where there were transactions. */
-const MOST_FIELDS = 9;
+/** The last two are there only after transactions, and after pins or a restore. */
+const MOST_FIELDS = 10;
 const FIELDS_BEFORE_SUMMARIES = 7;
 
 export class PartitionMachine implements StateMachine {
@@ -57,6 +58,7 @@ export class PartitionMachine implements StateMachine {
   private requests: RequestTable | ProducerTable = new RequestTable();
   private positions = new Positions();
   private known = new Transactions();
+  backups = new BackupState();
   /**
    * Entry that the log may begin at by the last trim seen since the start; 0 before the first. Not
    * a part of the state: the broker drops what lies before it.
@@ -255,7 +257,8 @@ export class PartitionMachine implements StateMachine {
       this.positions.groups.store(),
       this.positions.consumers.store(),
       this.positions.store(),
-      ...this.known.isBlank ? [] : [this.known.store()],
+      ...this.known.isBlank && this.backups.isEmpty ? [] : [this.known.store()],
+      ...this.backups.isEmpty ? [] : [this.backups.store()],
     ]);
   }
 
@@ -264,7 +267,8 @@ export class PartitionMachine implements StateMachine {
    * outdated one may have been emptied in the log of a replica that takes it again.
    */
   checksum(): number {
-    const sum = this.index.checksum();
+    const { index, backups } = this;
+    const sum = backups.isEmpty ? index.checksum() : mixOf(index.checksum(), backups.checksum());
     return this.known.isBlank ? sum : mixOf(sum, this.known.checksum());
   }
 
@@ -277,7 +281,7 @@ export class PartitionMachine implements StateMachine {
     this.requireKnown([snapshot]);
     const packed = unpack(snapshot) as readonly Packable[];
     const [version, index, times, producers, requests, ...others] = packed;
-    const [groups, consumers, positions = null, known] = others;
+    const [groups, consumers, positions = null, known, backups] = others;
     const isFirst = version === FIRST_VERSION;
     this.index = OffsetIndex.restore(index);
     this.times = TimeIndex.restore(times);
@@ -289,6 +293,7 @@ export class PartitionMachine implements StateMachine {
       : RequestTable.restore(requests);
     this.positions = Positions.restore(groups, consumers, positions);
     this.known = known === undefined ? new Transactions() : Transactions.restore(known);
+    this.backups = backups === undefined ? new BackupState() : BackupState.restore(backups);
     if (!this.index.places.isEmpty) this.trimmedTo = this.lowestIndex;
   }
 
@@ -354,6 +359,10 @@ export class PartitionMachine implements StateMachine {
         return this.place(command, context);
       case "restore":
         return this.restoreBatch(command.batch, context);
+      case "restore_at":
+        return this.restoreAt(command, context);
+      case "pin":
+        return this.backups.pin(command, context.timeMs);
       case "lose":
         return this.index.lose(command.index);
       case "advance":
@@ -362,7 +371,7 @@ export class PartitionMachine implements StateMachine {
         this.positions = new Positions();
         return;
       case "stamp":
-        return;
+        return this.backups.expirePins(context.timeMs);
       case "close":
         return this.close(command, context.timeMs);
     }
@@ -408,6 +417,34 @@ export class PartitionMachine implements StateMachine {
       const message = `Cannot restore offset ${place.from} of partition: ${state}`;
       throw new TrilogError("invalid_argument", message);
     }
+  }
+
+  /** The offset at which a restore resumes. Throws if anything else has written here. */
+  restoredEnd(): number {
+    if (this.endOffset === this.backups.restoredTo) return this.endOffset;
+    const reason =
+      "it has messages that are not from the backup. Abandon the restore and repeat it";
+    throw new TrilogError("invalid_argument", `Cannot restore partition: ${reason}`);
+  }
+
+  private restoreAt(
+    { after, offset, batch }: CommandOf<"restore_at">,
+    context: ApplyContext,
+  ): void {
+    const header = batch === null ? null : readBatchHeader(batch);
+    const end = offset + (header?.offsets ?? 0);
+    if (end <= this.restoredEnd()) return;
+    if (after !== this.endOffset || offset < after || end > HIGHEST_ADVANCE) {
+      const message = `Cannot restore offset ${offset} of partition: it ends at ${this.endOffset}`;
+      // An earlier batch of the same request may have been rejected, and is then sent again.
+      throw new TrilogError(after > this.endOffset ? "unavailable" : "invalid_argument", message);
+    }
+    this.index.advance(offset);
+    this.backups.restoredTo = end;
+    if (header === null) return;
+    this.index.append(context.index, header.offsets);
+    this.times.append(context.index, header.sizeBytes, header.maxTimestampMs);
+    if (header.count < header.offsets) this.backups.sparseTo = end;
   }
 
   private place({ batch, newestMs, ended }: CommandOf<"place">, context: ApplyContext): void {

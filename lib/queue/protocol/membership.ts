@@ -1,8 +1,7 @@
 /** PURE. Methods of managers for brokers: registration, heartbeats and numbers. */
 
 import * as t from "../../base/codec.ts";
-import { THIRD_LEVEL } from "../../base/levels.ts";
-import { FIRST_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
 import { type AnswerOf, method, partitionFields, type RequestOf, serverFields } from "./method.ts";
 import { compactionSettings } from "./compaction.ts";
 import { topicSettings } from "./metadata.ts";
@@ -85,6 +84,8 @@ const assignedReplica = t.record({
   untilDone: t.since(2, t.flag, false),
   /** Null for a topic that is not compacted by key. */
   compaction: t.since(2, t.nullable(compactionSettings), null),
+  /** A restore is filling the topic, which is closed to clients, retention and compaction. */
+  isRestoring: t.since(THIRD_LEVEL, t.flag, false),
 });
 /**
  * What is wanted of a group that concerns a broker: to host a replica, or where it is not among

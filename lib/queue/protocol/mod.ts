@@ -7,6 +7,7 @@
  * with another replica id. Offsets count messages of one partition, from 0.
  */
 
+export * from "./backups.ts";
 export * from "./consumers.ts";
 export * from "./epoch_offsets.ts";
 export * from "./groups.ts";

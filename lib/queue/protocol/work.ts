@@ -217,6 +217,11 @@ export const savedLane = t.record({
 });
 export type SavedLane = t.Decoded<typeof savedLane>;
 
+/** The offset after the last saved job. */
+export function endOfSavedLane({ first, jobs }: Pick<SavedLane, "first" | "jobs">): number {
+  return jobs.reduce((offset, { count }) => offset + count, first);
+}
+
 export const saveLaneMethod = readMethod(
   "groups.save_lane",
   { ...partitionFields, group: t.name, topic: t.name, partition: t.whole },

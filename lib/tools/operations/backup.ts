@@ -1,193 +1,196 @@
-/** Topics, users and, if wanted, messages, written to a file: for `trilog cluster backup`. */
+/** `trilog cluster backup`: writes topics, users and, if wanted, messages and groups to a file. */
 
 import { unlessAborted } from "../../base/abort.ts";
-import { toTrilogError } from "../../base/errors.ts";
+import { giveWay } from "../../base/clock.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { systemClock } from "../../base/system_clock.ts";
-import { readBatchHeader } from "../../queue/batch/batch_header.ts";
-import { Progress } from "../cli/progress.ts";
-import { counted } from "../cli/units.ts";
-import { printResult, type ResultOutput } from "../cli/terminal.ts";
 import type { Client } from "../../queue/client/client.ts";
-import { groupPositions } from "../../queue/client/group_offsets.ts";
-import { PartitionReads } from "../../queue/client/partition_reads.ts";
-import { type SavedWork, saveWork, workGroups } from "../../queue/client/work_groups.ts";
+import { settingsOfWork, workGroups } from "../../queue/client/work_groups.ts";
 import {
-  describeGroupMethod,
-  listGroupsMethod,
-  type TopicMetadata,
+  type ClusterMetadata,
+  compactionOf,
+  restoredTopicsMethod,
   userDirectoryMethod,
 } from "../../queue/protocol/mod.ts";
 import type { Invocation, Words } from "../cli/command.ts";
 import type { QueueFlags } from "../cli/common_flags.ts";
 import { exitStatus } from "../cli/program.ts";
-import { BackupWriter, type Part } from "./backup_file.ts";
-import { managerAsker, optionsByTopic } from "./managers_client.ts";
+import { Progress } from "../cli/progress.ts";
+import { printResult } from "../cli/terminal.ts";
+import { counted } from "../cli/units.ts";
+import { ConsistentBackup } from "./backup_cut.ts";
+import { readWithoutCut } from "./backup_direct.ts";
+import { BackupWriter } from "./backup_file.ts";
+import {
+  BACKUP_LIMITS,
+  type BackupContext,
+  type BackupLimits,
+  type BackupSource,
+} from "./backup_source.ts";
+import { clusterLevel, managerAsker, optionsByTopic } from "./managers_client.ts";
 import { withClient } from "./queue_client.ts";
+import { checkRestorable, pagesOf } from "./restore_plan.ts";
 
 const REQUEST_MS = 10_000;
-const FETCH_MS = 30_000;
-const FETCH_BYTES = 1024 * 1024;
 
-type BackupFlags = QueueFlags & { readonly overwrite: boolean; readonly withData: boolean };
+type BackupFlags = QueueFlags & {
+  readonly overwrite: boolean;
+  readonly withData: boolean;
+  readonly maxLevel: number | undefined;
+};
+
+export interface BackupOptions extends Pick<BackupContext, "progress" | "warn"> {
+  readonly withData: boolean;
+  /** The highest feature level that a reader of the file must know; by default the cluster's. */
+  readonly maxLevel?: number | undefined;
+  readonly limits?: BackupLimits;
+}
+
+export interface Counts {
+  readonly topics: number;
+  readonly messages: number;
+}
 
 /** Where the signal ends it, no file is left. */
 export function backUpTo(
   { flags, args: { file }, signal, ...output }: Invocation<BackupFlags, Words<"file">>,
 ): Promise<number> {
   return withClient(flags, async (client) => {
+    const { withData, maxLevel } = flags;
     const writer = new BackupWriter(file, flags.overwrite);
     const { terminal, json } = output;
-    const silent = json || !flags.withData;
+    const silent = json || !withData;
     const progress = new Progress({ terminal, clock: systemClock, verb: "backed up", silent });
+    const warn = (text: string) => progress.note(warningLine(text, json));
+    const options = { withData, maxLevel, progress, warn };
     const counts = await progress
-      .during(() => unlessAborted(backUp(client, writer, progress, flags.withData), signal))
+      .during(() => unlessAborted(backUp(client, writer, options), signal))
       .finally(() => writer.abandon());
     if (counts === null) return exitStatus.interrupted;
-    await report(output, "backed up", { file, ...counts });
+    await printResult(output, { file, ...counts, withData }, `${countsText(counts)} backed up`);
     return exitStatus.done;
   });
 }
 
-async function backUp(client: Client, writer: BackupWriter, progress: Progress, withData: boolean) {
-  // Before the data: a group's offset is never beyond what is backed up of a partition.
-  const positions = withData ? await allPositions(client) : [];
-  const works = await allWork(client);
+export function countsText({ topics, messages }: Counts): string {
+  return `${counted(topics, "topic")} and ${counted(messages, "message")}`;
+}
+
+export function warningLine(text: string, json: boolean): string {
+  return json ? JSON.stringify({ warning: text }) : `warning: ${text}`;
+}
+
+/** The file gets its name only after the planner of restores has accepted it. */
+export async function backUp(
+  client: Client,
+  writer: BackupWriter,
+  { withData, maxLevel = Infinity, limits = BACKUP_LIMITS, warn, ...options }: BackupOptions,
+): Promise<Counts> {
+  let messages = 0;
+  const add = (count: number, bytes: number) => {
+    messages += count;
+    options.progress.add(count, bytes);
+  };
+  const context = { client, writer, limits, warn, progress: { add } };
+  const level = await clusterLevel(client.managers);
+  const readMetadata = metadataReader(context, level);
+  const cut = withData && level >= THIRD_LEVEL ? new ConsistentBackup(context, readMetadata) : null;
+  let topics: number;
+  try {
+    const source = await (cut?.read() ??
+      (withData ? readWithoutCut(context, level) : readSettings(client, readMetadata)));
+    await writeSource(context, source, withData, Math.min(level, maxLevel));
+    topics = source.metadata.topics.length;
+  } finally {
+    await cut?.close();
+  }
+  writer.add({ kind: "end", topics, messages });
+  for (const warning of checkRestorable(writer.written()).warnings) warn(warning);
+  // The check does not yield, so a signal that came during it is handled only now.
+  await giveWay(client.clock);
+  writer.finish();
+  return { topics, messages };
+}
+
+/** Reads the metadata without the topics of unfinished restores, which are incomplete. */
+function metadataReader(
+  { client, warn }: BackupContext,
+  level: number,
+): () => Promise<ClusterMetadata> {
+  const omitted = new Set<string>();
+  return async () => {
+    const metadata = await client.refresh(REQUEST_MS);
+    if (level < THIRD_LEVEL) return metadata;
+    const { topics } = await client.managers.request(restoredTopicsMethod, {}, REQUEST_MS);
+    const closed = new Set(topics.filter(({ isOpen }) => !isOpen).map(({ topic }) => topic));
+    for (const topic of closed.difference(omitted)) {
+      omitted.add(topic);
+      warn(`topic ${topic} is omitted because its restore has not finished`);
+    }
+    return { ...metadata, topics: metadata.topics.filter(({ name }) => !closed.has(name)) };
+  };
+}
+
+/** What a backup without `--with-data` holds. */
+async function readSettings(
+  client: Client,
+  readMetadata: () => Promise<ClusterMetadata>,
+): Promise<BackupSource> {
+  const works = [];
+  for (const { group } of await workGroups(client)) {
+    const settings = await settingsOfWork(client, group);
+    if (settings !== null) works.push({ group, settings, lanes: [] });
+  }
+  const metadata = await readMetadata();
+  return { metadata, positions: [], works, copyTopic: () => Promise.resolve() };
+}
+
+async function writeSource(
+  context: BackupContext,
+  source: BackupSource,
+  withData: boolean,
+  formatLevel: number,
+): Promise<void> {
+  const { client, writer } = context;
+  const { clusterId, topics, brokers } = source.metadata;
+  const takenAtMs = client.clock.wallMs();
   const options = await optionsByTopic(managerAsker(client.managers, REQUEST_MS));
-  const { clusterId, topics, brokers } = await client.refresh();
-  writer.add({
-    kind: "cluster",
-    clusterId,
-    takenAtMs: systemClock.wallMs(),
-    withData,
-    brokers: brokers.map(({ id }) => id),
-  });
+  const request = { knownVersion: 0, maxWaitMs: 0 };
+  const { users } = await client.managers.request(userDirectoryMethod, request, REQUEST_MS);
+  const names = brokers.map(({ id }) => id);
+  writer.add({ kind: "cluster", clusterId, takenAtMs, withData, brokers: names });
   for (const topic of topics) {
     const { name, settings, partitions: { length: partitions } } = topic;
     const own = options.get(name) ?? null;
     writer.add({ kind: "topic", topic: name, partitions, ...settings, options: own });
-    if (withData) await copyTopic(client, writer, progress, topic);
+    await source.copyTopic(topic, compactionOf(own ?? []) !== null);
   }
-  const copied = new Set(topics.map(({ name }) => name));
-  for (const position of positions) {
-    if (copied.has(position.topic)) writer.add({ kind: "position", ...position });
+  writeGroups(context, source, formatLevel);
+  for (const user of users ?? []) writer.add({ kind: "user", user });
+}
+
+/** Below feature level 3 the file has only what earlier releases can read. */
+function writeGroups(
+  { writer, warn, limits }: BackupContext,
+  { metadata: { topics }, positions, works }: BackupSource,
+  formatLevel: number,
+): void {
+  const partitions = new Map(topics.map(({ name, partitions }) => [name, partitions.length]));
+  const isCopied = (one: { topic: string; partition: number }) =>
+    one.partition < (partitions.get(one.topic) ?? 0);
+  const isCurrent = formatLevel >= THIRD_LEVEL;
+  for (const { metadata, ...position } of positions.filter(isCopied)) {
+    writer.add({ kind: "position", ...position, metadata: isCurrent ? metadata || null : null });
+  }
+  if (!isCurrent && positions.some(({ metadata }) => metadata)) {
+    warn("the metadata of committed offsets is omitted because it needs feature level 3");
   }
   for (const { group, settings, lanes } of works) {
     writer.add({ kind: "work_group", group, settings });
-    for (const lane of withData ? lanes : []) {
-      if (copied.has(lane.topic)) writer.add({ kind: "work_lane", group, ...lane });
+    for (const lane of lanes.filter(isCopied)) {
+      const [first, ...others] = pagesOf(lane, isCurrent ? limits.pageItems : Infinity);
+      writer.add({ kind: "work_lane", group, ...first });
+      for (const page of others) writer.add({ kind: "work_page", group, ...page });
     }
-  }
-  const request = { knownVersion: 0, maxWaitMs: 0 };
-  const { users } = await client.managers.request(userDirectoryMethod, request, REQUEST_MS);
-  for (const user of users ?? []) writer.add({ kind: "user", user });
-  const counts = { topics: topics.length, messages: progress.count };
-  writer.add({ kind: "end", ...counts });
-  writer.finish();
-  return counts;
-}
-
-export async function report(
-  output: ResultOutput,
-  verb: string,
-  counts: { readonly file: string; readonly topics: number; readonly messages: number },
-): Promise<void> {
-  const { topics, messages } = counts;
-  const text = `${counted(topics, "topic")} and ${counted(messages, "message")} ${verb}`;
-  await printResult(output, counts, text);
-}
-
-/** Work groups, with how far each has come. */
-async function allWork(client: Client): Promise<SavedWork[]> {
-  const names = (await workGroups(client)).map(({ group }) => group);
-  const found = await Promise.all(names.map((group) => saveWork(client, group)));
-  return found.filter((work) => work !== null);
-}
-
-export type Position = Omit<Extract<Part, { kind: "position" }>, "kind">;
-
-/** Offsets that consumer groups have committed. */
-export async function allPositions(client: Client): Promise<Position[]> {
-  const request = { consistency: "linearizable" } as const;
-  const { groups } = await client.managers.request(listGroupsMethod, request, REQUEST_MS);
-  const positions: Position[] = [];
-  for (const { name } of groups) positions.push(...await positionsOf(client, name));
-  return positions;
-}
-
-/** Groups and topics may be deleted while the others are asked about. */
-async function positionsOf(client: Client, group: string): Promise<Position[]> {
-  for (;;) {
-    try {
-      const described = await client.managers.request(describeGroupMethod, { group }, REQUEST_MS);
-      const present = new Set((await client.refresh()).topics.map((topic) => topic.name));
-      // A group may still name a topic that was deleted.
-      const topics = described.group.topics.filter((topic) => present.has(topic));
-      const standing = { ...described, group: { ...described.group, topics } };
-      return (await groupPositions(client, standing)).flatMap(({ topic, partition, committed }) =>
-        committed === null ? [] : [{ group, topic, partition, offset: committed }]
-      );
-    } catch (thrown) {
-      const { code } = toTrilogError(thrown);
-      if (code === "no_such_group") return [];
-      if (code !== "no_such_topic") throw thrown;
-    }
-  }
-}
-
-/**
- * Copies what the partitions of a topic hold now. One that is deleted meanwhile stays in the backup
- * as far as it was copied: others do not depend on it.
- */
-export async function copyTopic(
-  client: Client,
-  writer: Pick<BackupWriter, "add">,
-  progress: Pick<Progress, "add">,
-  { name, partitions }: Pick<TopicMetadata, "name" | "partitions">,
-): Promise<void> {
-  try {
-    for (const { partition } of partitions) {
-      await copyPartition(client, writer, progress, name, partition);
-    }
-  } catch (thrown) {
-    if (toTrilogError(thrown).code !== "no_such_topic") throw thrown;
-  }
-}
-
-async function copyPartition(
-  client: Client,
-  writer: Pick<BackupWriter, "add">,
-  progress: Pick<Progress, "add">,
-  topic: string,
-  partition: number,
-): Promise<void> {
-  const endOffset = await client.offset(topic, partition, "latest");
-  const startOffset = await client.offset(topic, partition, "earliest");
-  const reads = new PartitionReads(client, { topic, partition }, () => ({ deadlineMs: FETCH_MS }));
-  for (let next = startOffset; next < endOffset;) {
-    const batches = await fetchFrom(reads, next);
-    if (batches === null) {
-      next = await client.offset(topic, partition, "earliest");
-      continue;
-    }
-    const wanted = batches.filter((bytes) => readBatchHeader(bytes).baseOffset < endOffset);
-    if (wanted.length === 0) break;
-    for (const bytes of wanted) {
-      const { baseOffset, offsets, count } = readBatchHeader(bytes);
-      writer.add({ kind: "batch", topic, partition, bytes });
-      progress.add(count, bytes.length);
-      next = baseOffset + offsets;
-    }
-  }
-  writer.add({ kind: "partition", topic, partition, startOffset, endOffset });
-}
-
-/** Stored batches from `offset` on; null where retention has just dropped them. */
-async function fetchFrom(reads: PartitionReads, offset: number) {
-  try {
-    return (await reads.fetch(offset, FETCH_BYTES, { isolation: "linearizable" })).batches;
-  } catch (thrown) {
-    const error = toTrilogError(thrown);
-    if (error.code === "offset_out_of_range") return null;
-    throw error;
   }
 }

@@ -9,9 +9,9 @@
  * Parts: one `cluster`; a `topic` for each; with data, after its topic, `batch` (stored record
  * batches as they are) and after the last of a partition `partition`, which says where it ended;
  * then, with data, a `position` for each partition in which a consumer group has committed; a
- * `work_group` for each, and with data a `work_lane` for each of its partitions; a `user` for each
- * user, with the verifiers of the password; then one `end` with the counts. The file gets its name
- * when it is whole and synced.
+ * `work_group` for each, and with data a `work_lane` for each of its partitions, which further
+ * `work_page` parts may continue; a `user` for each user, with the verifiers of the password; then
+ * one `end` with the counts. The file gets its name when it is whole and synced.
  */
 
 import { existsSync, statSync } from "node:fs";
@@ -19,7 +19,7 @@ import { crc32 } from "node:zlib";
 import * as t from "../../base/codec.ts";
 import { concatBytes, utf8, viewOf } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, HIGHEST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { topicOptions } from "../../queue/protocol/topic_options.ts";
@@ -27,10 +27,13 @@ import { userRecord } from "../../queue/protocol/users.ts";
 import { HOMES_SINCE, savedLane, workSettings } from "../../queue/protocol/work.ts";
 import { unlessMissing } from "../cli/deno_text_file.ts";
 import { attempt } from "../cli/system_errors.ts";
+import { counted, groupedNumber } from "../cli/units.ts";
 
 const MAGIC = utf8("trilogBK");
 const PREAMBLE_BYTES = 12;
 const PART_HEADER_BYTES = 8;
+/** The largest payload of an `end` part. */
+const END_BYTES = 23;
 const READ_BYTES = 1024 * 1024;
 const UNDER_WAY = "another backup to this file is under way";
 
@@ -59,9 +62,17 @@ const shapes = {
     startOffset: t.whole,
     endOffset: t.whole,
   }),
-  position: t.record({ group: t.name, topic: t.name, partition: t.whole, offset: t.whole }),
+  position: t.record({
+    group: t.name,
+    topic: t.name,
+    partition: t.whole,
+    offset: t.whole,
+    /** What a Kafka client has committed with the offset; null if that is empty. */
+    metadata: t.since(THIRD_LEVEL, t.nullable(t.text), null),
+  }),
   work_group: t.record({ group: t.name, settings: workSettings }),
   work_lane: t.preceded({ group: t.name }, savedLane),
+  work_page: t.preceded({ group: t.name }, savedLane),
   user: t.record({ user: userRecord }),
   end: t.record({ topics: t.whole, messages: t.whole }),
 } as const;
@@ -70,6 +81,7 @@ type Kind = keyof typeof shapes;
 
 /** The level that a cluster needs to take a part. */
 function levelFor(part: Part): number {
+  if (part.kind === "work_page" || (part.kind === "position" && part.metadata)) return THIRD_LEVEL;
   if (part.kind === "work_group" || part.kind === "work_lane") return HOMES_SINCE;
   return part.kind === "topic" && part.options !== null ? 2 : FIRST_LEVEL;
 }
@@ -121,10 +133,19 @@ export class BackupWriter {
     this.writeAll(payload);
   }
 
-  finish(): void {
+  /** Completes the file, and returns the temporary name under which it can be checked. */
+  written(): string {
     onFile(`write ${this.path}`, () => {
       this.file.seekSync(0, Deno.SeekMode.Start);
       this.writeAll(this.preamble());
+      if (!this.isInPlace()) throw this.refusal(UNDER_WAY);
+    });
+    return this.temporary;
+  }
+
+  finish(): void {
+    this.written();
+    onFile(`write ${this.path}`, () => {
       this.file.syncSync();
       this.refuseExisting();
       if (!this.isInPlace()) throw this.refusal(UNDER_WAY);
@@ -194,40 +215,59 @@ export function* readBackup(path: string): Generator<Part, void, undefined> {
     ended = part.kind === "end";
     yield part;
   }
-  if (source.take(1) !== null) corrupt(path, "bytes follow its end");
+  if (source.take(1) !== null) corrupt(path, "it is damaged: bytes follow its end");
 }
 
 class Source {
   private buffer: Uint8Array = new Uint8Array(0);
+  /** How many bytes were taken. */
+  private position = 0;
 
   constructor(private readonly path: string, private readonly file: Deno.FsFile) {}
 
   /** Reads the preamble. */
   level(): number {
     const { path } = this;
-    const preamble = this.take(PREAMBLE_BYTES) ?? corrupt(path, "it is too short to be a backup");
+    const preamble = this.take(PREAMBLE_BYTES) ??
+      corrupt(path, `it is too short to be a backup (${counted(this.buffer.length, "byte")})`);
     if (!MAGIC.every((byte, at) => preamble[at] === byte)) corrupt(path, "it is no backup");
     const level = viewOf(preamble).getUint32(MAGIC.length, true);
     if (level >= FIRST_LEVEL && level <= HIGHEST_LEVEL) return level;
-    const message = `Cannot read ${path}: its format version ${level} is not known here`;
+    const message = `Cannot read ${path}: its format version ${level} is not known here; ` +
+      "a newer trilog wrote it, or it is damaged";
     throw new TrilogError("unsupported_version", message);
   }
 
   part(): Part {
-    const header = this.take(PART_HEADER_BYTES) ?? corrupt(this.path, "its end is missing");
+    const where = `the part at byte ${groupedNumber(this.position)}`;
+    const damaged: (reason: string) => never = (reason) =>
+      corrupt(this.path, `it is damaged: ${where} ${reason}. Use another copy of the backup`);
+    const header = this.take(PART_HEADER_BYTES) ?? this.truncated();
     const length = viewOf(header).getUint32(0, true);
     const crc = viewOf(header).getUint32(4, true);
-    if (length > limits.peerFrameBytes) corrupt(this.path, "a part is too long");
-    const payload = this.take(length) ?? corrupt(this.path, "its end is missing");
-    if (crc32(payload) !== crc) corrupt(this.path, "a part fails its checksum");
-    const packed = unpack(payload);
-    if (!Array.isArray(packed)) corrupt(this.path, "a part is no list of fields");
-    const [kind, ...fields] = packed;
-    if (typeof kind !== "string" || !Object.hasOwn(shapes, kind)) {
-      return corrupt(this.path, "a part is of an unknown kind");
+    if (length === 0 || length > limits.peerFrameBytes) damaged("has an impossible length");
+    const payload = this.take(length) ??
+      (this.hasEndPart() ? damaged("has a wrong length") : this.truncated());
+    if (crc32(payload) !== crc) damaged("fails its checksum");
+    return decodePart(payload) ?? damaged("cannot be decoded");
+  }
+
+  /** Whether the rest of the file closes with an intact `end` part, and so is not truncated. */
+  private hasEndPart(): boolean {
+    const { buffer } = this;
+    for (let length = 1; length <= END_BYTES; length += 1) {
+      const at = buffer.length - length - PART_HEADER_BYTES;
+      if (at < 0 || viewOf(buffer).getUint32(at, true) !== length) continue;
+      if (decodePart(buffer.subarray(-length))?.kind === "end") return true;
     }
-    const shape = shapes[kind as Kind] as t.Codec<object>;
-    return { kind, ...shape.decode(fields, kind) } as Part;
+    return decodePart(buffer)?.kind === "end";
+  }
+
+  private truncated(): never {
+    const size = counted(this.position + this.buffer.length, "byte");
+    const reason = `it is truncated: its end is missing after ${size}. A copy or download of it ` +
+      "was probably interrupted";
+    return corrupt(this.path, reason);
   }
 
   /** The next bytes; null where there are not so many. */
@@ -240,7 +280,22 @@ class Source {
     }
     const taken = this.buffer.subarray(0, length);
     this.buffer = this.buffer.subarray(length);
+    this.position += length;
     return taken;
+  }
+}
+
+/** Null if the bytes are not a part. */
+function decodePart(payload: Uint8Array): Part | null {
+  try {
+    const packed = unpack(payload);
+    const [kind, ...fields] = Array.isArray(packed) ? packed : [];
+    if (typeof kind !== "string" || !Object.hasOwn(shapes, kind)) return null;
+    const shape = shapes[kind as Kind] as t.Codec<object>;
+    return { kind, ...shape.decode(fields, kind) } as Part;
+  } catch (thrown) {
+    if (thrown instanceof TrilogError) return null;
+    throw thrown;
   }
 }
 

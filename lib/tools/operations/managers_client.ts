@@ -1,11 +1,13 @@
 /** How commands ask the managers, without a look at the rest of the cluster. */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { FIRST_LEVEL } from "../../base/levels.ts";
 import { systemClock } from "../../base/system_clock.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { REQUEST_MS } from "../../queue/client/client.ts";
 import { Managers } from "../../queue/client/managers.ts";
 import { publicAddressOf } from "../../queue/client/public_addresses.ts";
+import { levelMethod } from "../../queue/manager/cluster_level.ts";
 import { askMethod } from "../../queue/protocol/calls.ts";
 import {
   type ClusterStatus,
@@ -123,6 +125,18 @@ export function ofFirstReleases(thrown: unknown): never {
   if (!isUnknown || message.includes("it is a broker")) throw thrown;
   const state = "the leader takes part up to level 1 only: replace it by a newer trilog first";
   throw new TrilogError("unsupported_version", `Cannot read the level: ${state}`);
+}
+
+/** The cluster's feature level. */
+export async function clusterLevel(managers: Managers): Promise<number> {
+  const deadlineMs = 2 * REQUEST_MS;
+  try {
+    const asked = managers.request(levelMethod, { raise: false, deadlineMs }, deadlineMs);
+    return (await asked.catch(ofFirstReleases)).level;
+  } catch (thrown) {
+    if (toTrilogError(thrown).code === "unsupported_version") return FIRST_LEVEL;
+    throw thrown;
+  }
 }
 
 /** Settings beside retention; a cluster of the first level has none. */

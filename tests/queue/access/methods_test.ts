@@ -71,6 +71,8 @@ const BROKER_PEERS = [
 
 const linearizable = { consistency: "linearizable" } as const;
 const requestId = "r";
+const restore = { restoreId: "r" };
+const backup = { backupId: "b" };
 const orders = { requestId, topic: "orders" };
 const member = { group: "billing", member: "m" };
 const settings = { retentionBytes: 0, retentionMs: 0 };
@@ -137,6 +139,15 @@ function managerMethods(consumer: number): Guarded[] {
     needs(CLUSTER, protocol.removeUserMethod, { requestId, user: "root" }),
     needs(CLUSTER, protocol.grantMethod, { requestId, user: "alice", grant, granted: true }),
     needs(CLUSTER, protocol.setPasswordMethod, { requestId, user: "root", verifiers }),
+    needs("admin for new", protocol.createClosedTopicMethod, {
+      ...created,
+      ...restore,
+      options: [],
+    }),
+    needs(CLUSTER, protocol.stageUsersMethod, { ...restore, users: [] }),
+    needs(CLUSTER, protocol.openRestoreMethod, { ...restore, topics: 0, users: 0 }),
+    needs(CLUSTER, protocol.endRestoreMethod, restore),
+    needs(null, protocol.restoredTopicsMethod, {}),
     needs(CLUSTER, protocol.listUsersMethod, linearizable),
     needs(CLUSTER, protocol.auditMethod, linearizable),
     needs(CLUSTER, protocol.userDirectoryMethod, { knownVersion: 0, maxWaitMs: 0 }),
@@ -171,6 +182,15 @@ function homeMethods(home: { groupId: string; epoch: number }): Guarded[] {
     needs(CONSUME, protocol.traceJobMethod, { ...group, topic: "orders", partition: 0, offset: 0 }),
     needs(CONSUME, protocol.saveLaneMethod, { ...group, topic: "orders", partition: 0 }),
     needs(CONSUME, protocol.restoreLaneMethod, { ...group, settings: USUAL_SETTINGS, lane }),
+    needs(CONSUME, protocol.saveJobsMethod, { ...group, ...lane, from: 0, limit: 1 }),
+    needs("admin for orders", protocol.restoreJobsMethod, {
+      ...group,
+      settings: USUAL_SETTINGS,
+      page: lane,
+    }),
+    needs(CLUSTER, protocol.savePositionsMethod, { ...home, after: "", limit: 1 }),
+    needs(CLUSTER, protocol.delayCommitsMethod, { ...home, ...backup, leaseMs: 1 }),
+    needs(CLUSTER, protocol.resumeCommitsMethod, { ...home, ...backup }),
     needs(CONSUME, protocol.resetWorkMethod, { ...group, places: [] }),
     needs(CONSUME, protocol.deadJobsMethod, { ...group, act: "drop" }),
     needs(CONSUME, protocol.deleteWorkMethod, group),
@@ -242,6 +262,15 @@ function brokerMethods(partition: { groupId: string; epoch: number }): Guarded[]
     needs(ADMIN, protocol.surveyMethod, partition),
     needs(ADMIN, protocol.advanceMethod, { ...partition, offset: 9 }),
     needs(ADMIN, protocol.restoreMethod, { ...partition, batch }),
+    needs(ADMIN, protocol.cutPartitionMethod, { ...partition, ...backup, pinMs: 1 }),
+    needs(ADMIN, protocol.renewPinMethod, { ...partition, ...backup, pinMs: 1 }),
+    needs(ADMIN, protocol.backupFetchMethod, { ...partition, ...backup, offset: 0, maxBytes: 1 }),
+    needs(ADMIN, protocol.restoreBatchesMethod, {
+      ...partition,
+      after: 0,
+      batches: [],
+      endOffset: 0,
+    }),
     needs(ADMIN, releaseMethod, partition),
   ];
 }

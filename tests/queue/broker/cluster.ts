@@ -250,6 +250,7 @@ export class ObedientManagers {
       settings: unlimited,
       recovery: null,
       untilDone: false,
+      isRestoring: false,
       compaction: null,
       ...wanted,
     });

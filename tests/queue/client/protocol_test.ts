@@ -134,6 +134,7 @@ const samples: readonly Sample[] = [
           settings,
           recovery: { endOffset: 9 },
           untilDone: true,
+          isRestoring: false,
           compaction: {
             dirtyPermille: 500,
             lagMs: 0,

@@ -99,6 +99,7 @@ class FakePartition {
       replica,
       machine,
       requireLeader: () => {},
+      requireOpen: () => {},
       budget: new TurnBudget(systemClock, Infinity),
       get startOffset() {
         return machine.startOffset;

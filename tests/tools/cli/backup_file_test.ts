@@ -1,7 +1,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { dirname } from "@std/path";
 import { crc32 } from "node:zlib";
-import { checkWhole } from "../../../lib/tools/operations/restore.ts";
+import { checkWhole } from "../../../lib/tools/operations/restore_summary.ts";
 import {
   BackupWriter,
   levelOfBackup,
@@ -136,7 +136,14 @@ Deno.test("attack 12: a restore reads nothing into topics that the file itself d
     "Cannot read backup FILE: it has no topic for orders/0",
   );
   assertEquals(
-    refusal(topic, { kind: "position", group: "g", topic: "t", partition: 1, offset: 5 }),
+    refusal(topic, {
+      kind: "position",
+      group: "g",
+      topic: "t",
+      partition: 1,
+      offset: 5,
+      metadata: null,
+    }),
     "Cannot read backup FILE: it has no topic for t/1",
   );
   assertEquals(refusal(topic, topic), "Cannot read backup FILE: t is in it twice");

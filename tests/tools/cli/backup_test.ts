@@ -1,8 +1,8 @@
 /** What a backup copies of a cluster that changes meanwhile, and what a restore makes of it. */
 
 import { assertEquals } from "@std/assert";
-import { allPositions, copyTopic } from "../../../lib/tools/operations/backup.ts";
-import { Restoring } from "../../../lib/tools/operations/restore.ts";
+import { allPositions, copyTopic } from "../../../lib/tools/operations/backup_direct.ts";
+import { Restoring } from "../../../lib/tools/operations/restore_direct.ts";
 import type { Part } from "../../../lib/tools/operations/backup_file.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { patchBaseOffset } from "../../../lib/queue/batch/batch_header.ts";
@@ -77,7 +77,7 @@ Deno.test("a group that a Kafka client has put beyond the end is restored at the
   const parts: Part[] = [
     { kind: "topic", topic: "t", partitions: 1, retentionBytes: 0, retentionMs: 0, options: null },
     { kind: "partition", ...place, startOffset: 5, endOffset: 5 },
-    { kind: "position", group: "g", ...place, offset: 9 },
+    { kind: "position", group: "g", ...place, offset: 9, metadata: null },
     { kind: "end", topics: 1, messages: 0 },
   ];
   for (const part of parts) await restoring.take(part);

@@ -1,0 +1,110 @@
+/**
+ * MACHINE. Commands of a resumable restore. Its topics are created closed and its users are staged;
+ * one entry then opens the topics and adds the users. Each command is idempotent.
+ */
+
+import { TrilogError } from "../../base/errors.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
+import { limits } from "../../base/limits.ts";
+import {
+  createClosedTopicMethod,
+  endRestoreMethod,
+  openRestoreMethod,
+  type RestoredTopic,
+  stageUsersMethod,
+} from "../protocol/backups.ts";
+import { change } from "./command.ts";
+import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
+import { createConfiguredTopic } from "./topic_options.ts";
+import { deleteTopic } from "./topics.ts";
+import { isClusterAdmin, ownCopy, USERS } from "./users.ts";
+
+export const createClosedTopic = change({
+  name: "restores.create_topic",
+  since: THIRD_LEVEL,
+  fields: createClosedTopicMethod.request,
+  audit: ({ name, partitions }) => `restore topic ${name}, partitions: ${partitions}`,
+  apply(state, { restoreId, ...topic }, context) {
+    if (state.restoredTopics.get(topic.name)?.restoreId === restoreId) return;
+    createConfiguredTopic.apply(state, topic, context);
+    state.restoredTopics.set(topic.name, { topic: topic.name, restoreId, isOpen: false });
+  },
+});
+
+export const stageUsers = change({
+  name: "restores.stage_users",
+  since: THIRD_LEVEL,
+  fields: stageUsersMethod.request,
+  apply(state, { restoreId, users }) {
+    const staged = users.map((user) => ({ key: `${restoreId} ${user.name}`, restoreId, user }));
+    const added = staged.filter(({ key }) => !state.stagedUsers.has(key));
+    if (state.stagedUsers.size + added.length > limits.users) {
+      throw refusal(`unfinished restores may hold ${limits.users} users; abandon the others first`);
+    }
+    for (const { key, user } of added) {
+      state.stagedUsers.set(key, { key, restoreId, user: ownCopy(user) });
+    }
+  },
+});
+
+export const openRestore = change({
+  name: "restores.open",
+  since: THIRD_LEVEL,
+  fields: openRestoreMethod.request,
+  audit: ({ restoreId, topics, users }) =>
+    `finish restore of ${restoreId}, topics: ${topics}, users: ${users}`,
+  apply(state, { restoreId, ...expected }) {
+    const topics = topicsOfRestore(state, restoreId);
+    if (topics.some(({ isOpen }) => isOpen)) return;
+    const staged = sortedValues(state.stagedUsers).filter((one) => one.restoreId === restoreId);
+    if (topics.length !== expected.topics || staged.length !== expected.users) {
+      throw refusal("a part of it was deleted meanwhile; run the same command again");
+    }
+    // Users who exist already keep their passwords and permissions.
+    const added = staged.map(({ user }) => user).filter(({ name }) => !state.users.has(name));
+    if (state.users.size + added.length > limits.users) {
+      throw refusal(`the cluster would have more than ${limits.users} users`);
+    }
+    const hasAdmin = state.users.size > 0 ||
+      added.some(({ grants }) => grants.some(isClusterAdmin));
+    if (added.length > 0 && !hasAdmin) throw refusal("none of its users administers the cluster");
+    for (const topic of topics) state.restoredTopics.set(topic.topic, { ...topic, isOpen: true });
+    for (const user of added) state.users.set(user.name, user);
+    if (added.length > 0) state.nextNumber(USERS);
+    // Without topics, only the staged users let a retry of this command pass the count.
+    if (topics.length > 0) dropStagedUsers(state, restoreId);
+    state.touch(true);
+  },
+});
+
+export const endRestore = change({
+  name: "restores.end",
+  since: THIRD_LEVEL,
+  fields: endRestoreMethod.request,
+  audit: ({ restoreId }, state) =>
+    topicsOfRestore(state, restoreId).some(({ isOpen }) => !isOpen)
+      ? `abandon restore of ${restoreId}`
+      : null,
+  apply(state, { restoreId }, context) {
+    for (const { topic, isOpen } of topicsOfRestore(state, restoreId)) {
+      if (isOpen) state.restoredTopics.delete(topic);
+      else deleteTopic.apply(state, { name: topic }, context);
+    }
+    dropStagedUsers(state, restoreId);
+  },
+});
+
+export const restoreCommands = [createClosedTopic, stageUsers, openRestore, endRestore];
+
+/** Sorted by name, so that all replicas change them in the same order. */
+function topicsOfRestore({ restoredTopics }: MetadataView, id: string): RestoredTopic[] {
+  return sortedValues(restoredTopics).filter(({ restoreId }) => restoreId === id);
+}
+
+function dropStagedUsers({ stagedUsers }: MetadataState, id: string): void {
+  for (const [key, { restoreId }] of stagedUsers) if (restoreId === id) stagedUsers.delete(key);
+}
+
+function refusal(reason: string): TrilogError {
+  return new TrilogError("invalid_argument", `Cannot finish the restore: ${reason}`);
+}

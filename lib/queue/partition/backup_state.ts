@@ -1,0 +1,83 @@
+/**
+ * MACHINE. What a partition stores for backups and restores: the pins of running backups, and how
+ * far a restore has written.
+ *
+ * A pin stops compaction and `--until-done` from deleting messages. Only a log entry removes a pin,
+ * even an expired one. A backup that still finds its pin therefore knows that no leader has started
+ * to delete anything since the pin was set.
+ */
+
+import * as t from "../../base/codec.ts";
+import { TrilogError } from "../../base/errors.ts";
+import { mixOf } from "../../base/mix.ts";
+import type { Packable } from "../../base/msgpack.ts";
+import type { CommandOf } from "./commands.ts";
+
+/** The most backups that can pin one partition at a time. */
+const MAX_PINS = 64;
+
+const storedState = t.record({
+  pins: t.list(t.record({ backupId: t.token, untilMs: t.whole })),
+  restoredTo: t.whole,
+  sparseTo: t.whole,
+});
+
+export class BackupState {
+  /** The log time at which each pin expires, by backup id. */
+  private readonly pins = new Map<string, number>();
+  /** The end offset after the last write of a restore; 0 if there was none. */
+  restoredTo = 0;
+  /** Restored batches below this offset may cover offsets that have no message. */
+  sparseTo = 0;
+
+  get isEmpty(): boolean {
+    return this.pins.size === 0 && this.restoredTo === 0;
+  }
+
+  get isPinned(): boolean {
+    return this.pins.size > 0;
+  }
+
+  hasPin(backupId: string): boolean {
+    return this.pins.has(backupId);
+  }
+
+  hasExpiredPins(timeMs: number): boolean {
+    return this.pins.values().some((untilMs) => untilMs < timeMs);
+  }
+
+  expirePins(timeMs: number): void {
+    for (const [backupId, untilMs] of this.pins) if (untilMs < timeMs) this.pins.delete(backupId);
+  }
+
+  /** Sets, renews or releases a pin. Throws `overloaded` if there are too many. */
+  pin({ backupId, pinMs, isRenewal }: CommandOf<"pin">, timeMs: number): void {
+    if (pinMs === 0) return void this.pins.delete(backupId);
+    if (!this.pins.has(backupId)) {
+      if (isRenewal) return;
+      this.expirePins(timeMs);
+      if (this.pins.size >= MAX_PINS) {
+        const reason = `${MAX_PINS} other backups have pinned it`;
+        throw new TrilogError("overloaded", `Cannot pin partition: ${reason}`);
+      }
+    }
+    this.pins.set(backupId, timeMs + pinMs);
+  }
+
+  checksum(): number {
+    return mixOf(this.restoredTo, this.sparseTo, ...this.pins.values());
+  }
+
+  store(): Packable {
+    const pins = [...this.pins].map(([backupId, untilMs]) => ({ backupId, untilMs }));
+    return storedState.encode({ pins, restoredTo: this.restoredTo, sparseTo: this.sparseTo });
+  }
+
+  /** The state that `store` described; throws `malformed`. */
+  static restore(packed: Packable): BackupState {
+    const { pins, restoredTo, sparseTo } = storedState.decode(packed, "backup state");
+    const state = Object.assign(new BackupState(), { restoredTo, sparseTo });
+    for (const { backupId, untilMs } of pins) state.pins.set(backupId, untilMs);
+    return state;
+  }
+}

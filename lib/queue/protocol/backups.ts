@@ -1,0 +1,207 @@
+/**
+ * PURE. The methods with which `trilog cluster backup` takes a consistent cut and
+ * `trilog cluster restore` fills closed topics. `lib/tools/operations/DESIGN.md` has the protocol.
+ */
+
+import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
+import { type AnswerOf, changed, method, partitionFields, readMethod } from "./method.ts";
+import { createConfiguredTopicMethod } from "./topic_options.ts";
+import { userRecord } from "./users.ts";
+import { savedLane, workSettings } from "./work.ts";
+
+const BACKUP = { since: THIRD_LEVEL, act: "take a consistent backup" } as const;
+const RESTORE = { since: THIRD_LEVEL, act: "run a resumable restore" } as const;
+
+/** The most job spans in one page of a work group's state. */
+export const PAGE_SPANS = 10_000;
+/** The longest time for which one request can delay the commits of transactions. */
+export const MAX_COMMIT_DELAY_MS = 20_000;
+/** The longest time for which one request can pin a partition. */
+export const MAX_PIN_MS = 10 * 60_000;
+
+/**
+ * A transaction coordinator delays commits for `leaseMs`. It responds once all participants have
+ * applied the commits that it decided earlier.
+ */
+export const delayCommitsMethod = method(
+  "transactions.delay_commits",
+  { ...partitionFields, backupId: t.token, leaseMs: t.whole },
+  { lease: t.token },
+  BACKUP,
+);
+
+/** Releases the lease of a backup. */
+export const resumeCommitsMethod = method(
+  "transactions.resume_commits",
+  { ...partitionFields, backupId: t.token },
+  {
+    /** The lease that was in force until now; null if it expired or the leader changed. */
+    lease: t.nullable(t.token),
+  },
+  BACKUP,
+);
+
+/** One page of the committed offsets that a coordinator partition stores; linearizable. */
+export const savePositionsMethod = readMethod(
+  "groups.save_positions",
+  {
+    ...partitionFields,
+    /** The `last` of the previous page; empty for the first page. */
+    after: t.text,
+    limit: t.whole,
+  },
+  {
+    positions: t.list(t.record({
+      /** The Raft group id of the partition. */
+      groupId: t.token,
+      group: t.name,
+      offset: t.whole,
+      metadata: t.nullable(t.text),
+    })),
+    /** Null on the last page. */
+    last: t.nullable(t.text),
+  },
+  BACKUP,
+);
+
+/** One page of a work group's state in a partition. */
+export const saveJobsMethod = readMethod(
+  "groups.save_jobs",
+  {
+    ...partitionFields,
+    group: t.name,
+    topic: t.name,
+    partition: t.whole,
+    /** The page begins here, or later if the group has finished all jobs up to a later offset. */
+    from: t.whole,
+    limit: t.whole,
+  },
+  {
+    /** The Raft group id of the partition. */
+    partitionId: t.token,
+    /** It changes when the group is reset in the partition. */
+    number: t.whole,
+    /** The first offset that the group has not seen yet. */
+    next: t.whole,
+    page: savedLane,
+  },
+  { since: THIRD_LEVEL, act: "read the jobs of a work group in pages" },
+);
+
+/**
+ * Restores one page of a work group's state, and creates the group if necessary. The pages of a
+ * partition must arrive in order; a page that is stored already has no effect.
+ */
+export const restoreJobsMethod = method(
+  "groups.restore_jobs",
+  { ...partitionFields, group: t.name, settings: workSettings, page: t.nullable(savedLane) },
+  {},
+  RESTORE,
+);
+
+/**
+ * Returns the offsets and open transactions of a partition; linearizable. If compaction or
+ * `--until-done` could delete messages that the backup needs, it first pins the partition.
+ */
+export const cutPartitionMethod = method(
+  "broker.cut",
+  { ...partitionFields, backupId: t.token, pinMs: t.whole },
+  {
+    startOffset: t.whole,
+    /** It includes the messages of open transactions. */
+    endOffset: t.whole,
+    open: t.list(t.record({ producerId: t.whole, firstOffset: t.whole })),
+    isPinned: t.flag,
+  },
+  BACKUP,
+);
+export type PartitionCut = AnswerOf<typeof cutPartitionMethod>;
+
+/** Renews a pin for `pinMs`, or releases it if that is 0. An expired pin stays expired. */
+export const renewPinMethod = method(
+  "broker.renew_pin",
+  { ...partitionFields, backupId: t.token, pinMs: t.whole },
+  {},
+  BACKUP,
+);
+
+/**
+ * Reads batches, including those of open transactions, which keep their transactional attribute.
+ * An empty batch replaces each aborted one. It fails if the partition needs a pin and has none.
+ */
+export const backupFetchMethod = readMethod(
+  "broker.backup_fetch",
+  { ...partitionFields, backupId: t.token, offset: t.whole, maxBytes: t.whole },
+  {
+    /** They begin at `startOffset` if retention has deleted the requested offset. */
+    batches: t.list(t.binary),
+    startOffset: t.whole,
+  },
+  BACKUP,
+);
+
+/**
+ * Writes batches at their own offsets into a partition of a closed topic. Batches that are stored
+ * already have no effect, and the response says where to resume.
+ */
+export const restoreBatchesMethod = method(
+  "broker.restore_batches",
+  {
+    ...partitionFields,
+    /** The end offset of the partition before the first of these batches. */
+    after: t.whole,
+    batches: t.list(t.binary),
+    /** The end offset after this request. Offsets up to it that no batch covers count as lost. */
+    endOffset: t.whole,
+  },
+  { endOffset: t.whole },
+  RESTORE,
+);
+
+/** Creates a topic that is closed to clients, retention and compaction; idempotent. */
+export const createClosedTopicMethod = method(
+  "manager.create_closed_topic",
+  t.preceded({ restoreId: t.token }, createConfiguredTopicMethod.fields),
+  changed,
+  RESTORE,
+);
+
+/** Stores users who will be added when the restore opens its topics; idempotent. */
+export const stageUsersMethod = method(
+  "manager.stage_users",
+  { restoreId: t.token, users: t.list(userRecord) },
+  changed,
+  RESTORE,
+);
+
+/** Opens all topics of a restore and adds its users, in one entry. The counts must match. */
+export const openRestoreMethod = {
+  ...method(
+    "manager.open_restore",
+    { restoreId: t.token, topics: t.whole, users: t.whole },
+    changed,
+    RESTORE,
+  ),
+  changesUsers: true as const,
+};
+
+/** Forgets a restore. It deletes the topics that are still closed, and keeps open ones. */
+export const endRestoreMethod = method(
+  "manager.end_restore",
+  { restoreId: t.token },
+  changed,
+  RESTORE,
+);
+
+export const restoredTopic = t.record({ topic: t.name, restoreId: t.token, isOpen: t.flag });
+/** A topic that belongs to a restore that has not ended. */
+export type RestoredTopic = t.Decoded<typeof restoredTopic>;
+
+/** The topics of all restores that have not ended; linearizable. */
+export const restoredTopicsMethod = readMethod(
+  "manager.restored_topics",
+  {},
+  { topics: t.list(restoredTopic) },
+  RESTORE,
+);

@@ -1,0 +1,81 @@
+/** Mutants of backups and restores: the cut, pins, closed topics, and the planner. */
+
+import type { Mutant } from "./mutant.ts";
+
+const CUT = "tests/tools/backup/cut_slow_test.ts";
+const RESTORE = "tests/tools/backup/restore_slow_test.ts";
+
+export const backupMutants: readonly Mutant[] = [
+  {
+    name: "commit-ignores-backup",
+    file: "lib/queue/groups/commit_barrier.ts",
+    find: "return this.leases.size > 0;",
+    put: "return false;",
+    breaks: "A transaction commits between the cuts of two partitions, and the backup has half.",
+    killers: [CUT],
+    filter: "a commit waits for the cut",
+  },
+  {
+    name: "cut-before-commits-arrive",
+    file: "lib/queue/groups/commit_barrier.ts",
+    find: "this.isDelivered(id, ended!.decision.index)",
+    put: "true",
+    breaks: "A committed transaction is still open in one partition at the cut.",
+    killers: [CUT],
+    filter: "a decided commit",
+  },
+  {
+    name: "cut-without-lease",
+    file: "lib/tools/operations/backup_cut.ts",
+    find: "lease === held[number]",
+    put: "true",
+    breaks: "A cut counts although commits resumed while it was taken.",
+    killers: [CUT],
+    filter: "the cut is retaken",
+  },
+  {
+    name: "backup-copies-open-transaction",
+    file: "lib/tools/operations/backup_cut.ts",
+    find: "return wasOpen ?",
+    put: "return false ?",
+    breaks: "A restore shows messages of a transaction that was not committed at the cut.",
+    killers: [CUT],
+    filter: "behind an open transaction",
+  },
+  {
+    name: "compaction-ignores-pin",
+    file: "lib/queue/broker/backup_pins.ts",
+    find: "return backups.isPinned;",
+    put: "return false;",
+    breaks: "A key that is overwritten during the copy is missing from the backup.",
+    killers: [CUT],
+    filter: "overwritten during the copy",
+  },
+  {
+    name: "expired-pin-unnoticed",
+    file: "lib/queue/broker/partition_backups.ts",
+    find: "this.needsPin(partition) && !machine.backups.hasPin(backupId)",
+    put: "false",
+    breaks: "A backup succeeds although compaction has removed what it needed.",
+    killers: [CUT],
+    filter: "a pin expires",
+  },
+  {
+    name: "restored-topic-open-early",
+    file: "lib/queue/broker/served_partition.ts",
+    find: "if (!this.isRestoring()) return;",
+    put: "return;",
+    breaks: "Clients read and write a topic that is only half restored.",
+    killers: [RESTORE],
+    filter: "closed to clients",
+  },
+  {
+    name: "retention-during-restore",
+    file: "lib/queue/broker/broker.ts",
+    find: " || assigned.isRestoring",
+    put: "",
+    breaks: "Retention deletes the first messages before the restore has finished.",
+    killers: [RESTORE],
+    filter: "closed to clients",
+  },
+];
