@@ -69,6 +69,11 @@ export interface CheckpointOptions {
 const LOG_PER_STATE: Readonly<Record<Compaction, number>> = { previous: 0.5, manual: 8 };
 
 export class Checkpoints {
+  /**
+   * A checkpoint is also due at a segment's start when the last one is this old, so that a log that
+   * grows slowly can be trimmed by age. With 0 only the size of the log counts.
+   */
+  maxIntervalMs = 0;
   private readonly store: LogStore;
   private readonly logger: Logger;
   /** Start of the newest segment seen, so that a roll is noticed in constant time. */
@@ -173,8 +178,8 @@ export class Checkpoints {
     this.due = this.due.filter((start) => start > meta.last.index + 1);
   }
 
-  /** Whether a checkpoint of the state after `applied` is to be begun. */
-  dueAfter(applied: Index): boolean {
+  /** Whether a checkpoint of the state after `applied` is to be begun. `nowMs`: the log's time. */
+  dueAfter(applied: Index, nowMs: number): boolean {
     this.noticeSegments();
     if (this.due.length === 0 || this.due[0] > applied + 1) return false;
     const atStart = this.due.includes(applied + 1);
@@ -183,7 +188,10 @@ export class Checkpoints {
     const log = this.store.segmentStarts()
       .filter(({ first }) => first > this.last.index && first <= applied)
       .reduce((sum, { bytes }) => sum + bytes, 0);
-    return log > 0 && log >= LOG_PER_STATE[this.options.compaction] * this.last.bytes;
+    if (log === 0) return false;
+    if (log >= LOG_PER_STATE[this.options.compaction] * this.last.bytes) return true;
+    return this.maxIntervalMs > 0 &&
+      nowMs - (this.list().at(-1)?.timeMs ?? 0) >= this.maxIntervalMs;
   }
 
   private noticeSegments(): void {

@@ -35,6 +35,8 @@ export class Scrub {
   /** Groups that this pass has yet to read. */
   private left: string[] = [];
   private next: Index = 0;
+  /** The pass over the current log ends here, because a busy log grows faster than it is read. */
+  private end: Index | null = null;
   private current: string | null = null;
 
   constructor(
@@ -64,6 +66,7 @@ export class Scrub {
       if (this.left.length === 0) this.left = [...this.groups.keys()];
       this.current = this.left.shift() ?? null;
       this.next = 0;
+      this.end = null;
     }
     const replica = this.current === null ? undefined : this.groups.get(this.current);
     if (replica === undefined || !this.read(replica)) this.current = null;
@@ -73,8 +76,9 @@ export class Scrub {
   /** Reads on in one log; false where this pass is done with it. */
   private read({ group, store, repair }: Replica): boolean {
     const newest = store.segmentStarts().at(-1)?.first ?? 0;
+    this.end = Math.min(this.end ?? newest, newest);
     const from = Math.max(this.next, store.firstIndex());
-    if (from >= newest || repair.underWay) return false;
+    if (from >= this.end || repair.underWay) return false;
     const maxBytes = this.options.bytesPerSecond * STEP_MS / 1_000;
     try {
       const entries = repair.read(from, maxBytes);

@@ -259,6 +259,11 @@ export function patchBaseOffset(batch: Uint8Array, baseOffset: number, leaderEpo
   view.setInt32(field.leaderEpoch, leaderEpoch);
 }
 
+/** Sets the leader epoch in place. As with {@link patchBaseOffset}, the bytes must not be shared. */
+export function patchLeaderEpoch(batch: Uint8Array, leaderEpoch: number): void {
+  viewOf(batch).setInt32(field.leaderEpoch, leaderEpoch);
+}
+
 /** The time of no message. */
 const NO_TIME = -1;
 const MOST_OFFSETS = 2 ** 31;

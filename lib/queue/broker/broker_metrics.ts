@@ -199,7 +199,12 @@ const MOST_READS = 32;
 
 /** Since when messages wait for consumer groups, for people. */
 class WaitingTimes {
-  private readonly read = new WeakMap<ServedPartition, { offset: number; sinceMs: number }>();
+  /**
+   * The times that this answer and the previous one have used, by partition and offset. Each is read
+   * once, so the groups that come first do not use up the reads of every answer.
+   */
+  private read = new Map<string, number>();
+  private readBefore = new Map<string, number>();
   private readsLeft = MOST_READS;
 
   constructor(private readonly clock: Pick<Clock, "wallMs">) {}
@@ -207,6 +212,8 @@ class WaitingTimes {
   /** Another answer begins. */
   begin(): void {
     this.readsLeft = MOST_READS;
+    this.readBefore = this.read;
+    this.read = new Map();
   }
 
   /**
@@ -219,15 +226,19 @@ class WaitingTimes {
   }
 
   private stamped(partition: ServedPartition, offset: number): number | null {
-    const known = this.read.get(partition);
-    if (known?.offset === offset) return known.sinceMs;
+    const key = `${partition.groupId} ${offset}`;
+    const known = this.read.get(key) ?? this.readBefore.get(key);
+    if (known !== undefined) {
+      this.read.set(key, known);
+      return known;
+    }
     if (this.readsLeft === 0) return null;
     this.readsLeft -= 1;
     try {
       const batch = batchAt(partition, offset);
       if (batch === undefined) return null;
       const sinceMs = readBatchHeader(batch).maxTimestampMs;
-      this.read.set(partition, { offset, sinceMs });
+      this.read.set(key, sinceMs);
       return sinceMs;
     } catch {
       // The entry has rotted; its repair is under way.

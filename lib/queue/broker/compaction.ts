@@ -6,6 +6,9 @@
  * The segment that is being written stays as it is, so that a reader close to the end sees every message.
  * So do messages behind the start of an open transaction. Aborted ones go.
  *
+ * Partitions that are due (`compaction_schedule.ts`) wait in a first-in, first-out queue, so a busy
+ * partition cannot starve the others.
+ *
  * A crash:
  * - while keys are read: nothing was written; the next leader reads them again
  * - between two batches: each stands for itself; the next leader begins at the first one
@@ -14,25 +17,28 @@
  *   a recovery prefers another; when it goes on alone, it leaves out what it lacks (`succession.ts`)
  */
 
-import { type Clock, giveWay } from "../../base/clock.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import type { Clock } from "../../base/clock.ts";
+import { toTrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logger.ts";
 import type { Random } from "../../base/prng.ts";
 import { readBatchHeader } from "../batch/batch_header.ts";
 import { endOffsetOf, recordsAsStored, type StoredRecord } from "../batch/batch_reader.ts";
 import { KeyMap } from "../batch/key_map.ts";
-import type { Entry } from "../../consensus/raft/types.ts";
-import { type CommandOf, decodeCommand, encodeCommand, isBatch } from "../partition/commands.ts";
-import { LiveBatches, type Placed, type Source } from "../partition/live_batches.ts";
+import { type CommandOf, encodeCommand } from "../partition/commands.ts";
+import { LiveBatches, type Placed } from "../partition/live_batches.ts";
 import type { CompactionSettings } from "../protocol/mod.ts";
 import { isPinned } from "./backup_pins.ts";
-import { holding, isAborted, stored, unwritten } from "./fetching.ts";
+import { CompactionReader } from "./compaction_reader.ts";
+import {
+  activeSegment,
+  CompactionSchedule,
+  deleteHorizon,
+  type RoundPlan,
+} from "./compaction_schedule.ts";
 import { changeBounds, type ServedPartition } from "./served_partition.ts";
 
 /** Level from which on batches can be placed. */
 export const COMPACTED_SINCE = 2;
-/** What is read of the log in one turn of the event loop. */
-const READ_BYTES = 1024 * 1024;
 /** Where it is too early for a round, the partition is looked at again after this time at the latest. */
 const REST_MS = 10_000;
 /** Of the time after which messages go by age: those in one batch go together. */
@@ -56,67 +62,95 @@ export class Compaction {
   readonly totals = { rounds: 0, messages: 0 };
   private running: Promise<void> | null = null;
   private readonly restingUntil = new WeakMap<ServedPartition, number>();
-  /** The entry with the first message that no round has judged: it is read once. */
-  private readonly waiting = new WeakMap<ServedPartition, Pick<Entry, "index" | "timeMs">>();
+  private readonly schedules = new WeakMap<ServedPartition, CompactionSchedule>();
+  /** The partitions that are due, in the order in which they became so. */
+  private readonly queue = new Map<ServedPartition, Omit<Looked, "settings">>();
 
   constructor(private readonly options: CompactionOptions) {}
 
   /**
-   * Begins a round where one is due and no other is under way; call it every few seconds. `nowMs`: the
-   * stamp that an entry would get now; null while that is not trusted.
+   * Queues the partition if it is due; call it every few seconds. `nowMs`: the stamp that an entry would
+   * get now; null while that is not trusted.
    */
   lookAfter(partition: ServedPartition, retentionMs: number, nowMs: number | null): void {
-    const { clock, logger } = this.options;
-    const settings = partition.compaction();
-    const isAtRest = (this.restingUntil.get(partition) ?? 0) > clock.monotonicMs();
-    const { isLeader, diskFull } = partition.replica;
-    if (settings === null || this.running !== null || isAtRest || !isLeader || diskFull) return;
-    const looked = { settings, retentionMs, nowMs };
-    const overdue = this.overdueEntry(partition, looked);
-    if (overdue === null && !isDue(partition, settings)) return;
-    this.running = this.run(partition, looked, overdue).catch((thrown) => {
-      const reason = toTrilogError(thrown).message;
-      logger.debug("could not compact", { partition: partition.label, reason });
-    }).finally(() => this.running = null);
+    if (!this.isDue(partition, nowMs)) return void this.queue.delete(partition);
+    this.queue.set(partition, { retentionMs, nowMs });
+    this.running ??= this.drainQueue();
   }
 
-  /** Resolves when the round that is under way has ended. */
+  /** Resolves when the queue is empty and its last round has ended. */
   async idle(): Promise<void> {
     await this.running;
   }
 
-  /** The entry whose messages have waited too long for a round; null: there is none. */
-  private overdueEntry(partition: ServedPartition, looked: Looked): number | null {
-    const { machine, replica } = partition;
-    const latestMs = (looked.nowMs ?? 0) - looked.settings.longestLagMs;
-    const first = latestMs > 0 ? machine.locate(machine.places.judgedTo) : null;
-    if (first === null || first.baseOffset >= machine.stableOffset) return null;
-    const { index } = first;
-    if (this.waiting.get(partition)?.index !== index) {
-      const [entry] = replica.readCommitted(index, 1);
-      if (entry?.index !== index) return null;
-      this.waiting.set(partition, { index, timeMs: entry.timeMs });
+  private isDue(partition: ServedPartition, nowMs: number | null): boolean {
+    const settings = this.settingsOf(partition);
+    if (settings === null) return false;
+    const schedule = this.scheduleOf(partition);
+    try {
+      return schedule.plan(settings, nowMs) !== null || schedule.needsSearch(settings, nowMs);
+    } catch (thrown) {
+      // An entry that cannot be read must not end the caller's pass over the other partitions.
+      this.logFailure(partition, thrown);
+      return false;
     }
-    return this.waiting.get(partition)!.timeMs <= latestMs ? index : null;
   }
 
-  private async run(
+  /** Null where the partition is not compacted, or cannot be compacted here now. */
+  private settingsOf(partition: ServedPartition): CompactionSettings | null {
+    const isAtRest = (this.restingUntil.get(partition) ?? 0) > this.options.clock.monotonicMs();
+    const { isLeader, diskFull } = partition.replica;
+    return isAtRest || !isLeader || diskFull ? null : partition.compaction();
+  }
+
+  private scheduleOf(partition: ServedPartition): CompactionSchedule {
+    const schedule = this.schedules.get(partition) ?? new CompactionSchedule(partition);
+    this.schedules.set(partition, schedule);
+    return schedule;
+  }
+
+  private async drainQueue(): Promise<void> {
+    // The iterator of a Map also visits what is added during the loop.
+    for (const [partition, queued] of this.queue) {
+      this.queue.delete(partition);
+      await this.compact(partition, queued).catch((thrown) => this.logFailure(partition, thrown));
+    }
+    this.running = null;
+  }
+
+  private logFailure({ label }: ServedPartition, thrown: unknown): void {
+    const reason = toTrilogError(thrown).message;
+    this.options.logger.debug("could not compact", { partition: label, reason });
+  }
+
+  /** Plans again, because the partition may have changed while it waited in the queue. */
+  private async compact(
     partition: ServedPartition,
-    looked: Looked,
-    overdue: number | null,
+    queued: Omit<Looked, "settings">,
   ): Promise<void> {
+    const settings = this.settingsOf(partition);
+    if (settings === null) return;
+    const schedule = this.scheduleOf(partition);
+    if (schedule.needsSearch(settings, queued.nowMs)) {
+      await schedule.search(new CompactionReader(partition, this.options.clock));
+    }
+    const plan = schedule.plan(settings, queued.nowMs);
+    if (plan !== null) await this.run(partition, { ...queued, settings }, plan);
+  }
+
+  private async run(partition: ServedPartition, looked: Looked, plan: RoundPlan): Promise<void> {
     const { clock, logger, random } = this.options;
     const { replica } = partition;
     const restFor = (ms: number) => this.restingUntil.set(partition, clock.monotonicMs() + ms);
     // The level rises before a command, and a segment that is old enough ends before one.
-    if (replica.level < COMPACTED_SINCE || (overdue ?? -1) >= newestSegment(partition)) {
+    if (replica.level < COMPACTED_SINCE || plan.rollsSegment) {
       await replica.propose(encodeCommand({ kind: "stamp" }));
     }
     if (replica.level < COMPACTED_SINCE) return void restFor(REST_MS);
     await replica.readBarrier();
     if (isPinned(partition)) return void restFor(REST_MS);
     logger.debug("compacting", { partition: partition.label });
-    const dropped = await new Round(partition, looked, clock, random).run();
+    const dropped = await new Round(partition, looked, clock, random).run(plan);
     if (dropped === null) return void restFor(Math.min(looked.settings.lagMs, REST_MS));
     this.totals.rounds += 1;
     this.totals.messages += dropped;
@@ -130,25 +164,9 @@ export class Compaction {
   }
 }
 
-/** Whether enough of a partition was written since the last round, or that was interrupted. */
-function isDue(partition: ServedPartition, { dirtyPermille }: CompactionSettings): boolean {
-  const { machine } = partition;
-  const { places } = machine;
-  if (places.end > places.judgedTo) return true;
-  const newest = newestSegment(partition);
-  const hasMore = machine.offsetFrom(newest) > Math.max(places.judgedTo, machine.startOffset);
-  const newBytes = machine.sizeBefore(newest);
-  return hasMore && newBytes * 1_000 >= dirtyPermille * (newBytes + places.sizeBytes);
-}
-
-/** The first entry of the segment that is being written. */
-function newestSegment({ replica }: ServedPartition): number {
-  return replica.store.segmentStarts().at(-1)?.first ?? 0;
-}
-
 /** One pass over a partition. */
 class Round {
-  private readonly term: number;
+  private readonly reader: CompactionReader;
   private readonly keys: KeyMap;
   /** Messages from here on are not looked at: they are in the segment that is being written. */
   private readonly end: number;
@@ -156,13 +174,13 @@ class Round {
   constructor(
     private readonly partition: ServedPartition,
     private readonly looked: Looked,
-    private readonly clock: Clock,
+    clock: Clock,
     random: Random,
   ) {
-    const { machine, replica } = partition;
+    const { machine } = partition;
     const { places } = machine;
-    this.term = replica.raft.term;
-    const newest = newestSegment(partition);
+    this.reader = new CompactionReader(partition, clock);
+    const newest = activeSegment(partition);
     // Messages behind the first open transaction may be aborted yet.
     this.end = Math.min(Math.max(places.end, machine.offsetFrom(newest)), machine.stableOffset);
     const secret = Uint32Array.from({ length: 4 }, () => random.below(2 ** 32));
@@ -170,18 +188,17 @@ class Round {
   }
 
   /** How many messages were superseded; null: there was nothing to look at yet. */
-  async run(): Promise<number | null> {
+  async run({ removesTombstones }: RoundPlan): Promise<number | null> {
     const { machine } = this.partition;
     const to = await this.readKeys();
     const first = machine.locate(machine.startOffset);
-    if (first === null || to <= Math.max(machine.places.judgedTo, first.baseOffset)) return null;
-    const { nowMs, retentionMs, settings: { tombstoneMs } } = this.looked;
-    const { ripening } = machine.places;
-    const isRipe = ripening !== null && nowMs !== null && nowMs - ripening.timeMs >= tombstoneMs;
-    const deletedTo = isRipe ? ripening.to : 0;
+    if (first === null || to <= first.baseOffset) return null;
+    if (to <= machine.places.judgedTo && !removesTombstones) return null;
+    const { nowMs, retentionMs, settings } = this.looked;
+    const deletedTo = deleteHorizon(machine, settings, nowMs);
     const spanMs = retentionMs === 0 ? Infinity : retentionMs / SPANS_IN_RETENTION;
     const live = new LiveBatches((record) => this.isLive(record, deletedTo), spanMs);
-    for await (const source of this.sources(first.baseOffset, to)) {
+    for await (const source of this.reader.sources(first.baseOffset, to)) {
       const full = live.add(source);
       if (full !== null) await this.place(full, null);
     }
@@ -196,7 +213,7 @@ class Round {
     const { judgedTo } = this.partition.machine.places;
     const youngestMs = lagMs === 0 ? Infinity : (nowMs ?? -Infinity) - lagMs;
     let to = judgedTo;
-    for await (const { batch, newestMs, isVoid } of this.sources(judgedTo, this.end)) {
+    for await (const { batch, newestMs, isVoid } of this.reader.sources(judgedTo, this.end)) {
       if (newestMs > youngestMs || !keys.hasRoomFor(readBatchHeader(batch).count)) break;
       const records = isVoid ? [] : recordsAsStored(batch);
       for (const { key, offset } of records) if (key !== null) keys.set(key, offset);
@@ -210,42 +227,8 @@ class Round {
     return (value !== null || offset >= deletedTo) && this.keys.get(key) <= offset;
   }
 
-  /** The batches that hold the offsets from `from` to before `to`. */
-  private async *sources(from: number, to: number): AsyncGenerator<Source, void, undefined> {
-    const { partition } = this;
-    for (let next = from; next < to;) {
-      await giveWay(this.clock);
-      this.requireTerm();
-      const place = partition.machine.locate(next);
-      if (place === null || place.baseOffset >= to) return;
-      const entries = partition.replica.readCommitted(place.index, READ_BYTES);
-      if (entries[0]?.index !== place.index) throw unwritten(partition, "compact", next);
-      for (const [entry, { baseOffset, count }] of holding(partition, entries, next)) {
-        if (baseOffset >= to) return;
-        next = baseOffset + count;
-        // A view would keep all that was read with it.
-        const batch = stored(entry, baseOffset).slice();
-        const isVoid = isAborted(partition.machine, batch);
-        yield { batch, newestMs: newestIn(entry), isVoid };
-      }
-    }
-  }
-
   private async place(placed: Placed, ended: CommandOf<"place">["ended"]): Promise<void> {
-    this.requireTerm();
+    this.reader.requireTerm();
     await changeBounds(this.partition, { kind: "place", ...placed, ended });
   }
-
-  /** Another leader may have compacted meanwhile. */
-  private requireTerm(): void {
-    const { label } = this.partition;
-    if (this.partition.leadsIn(this.term)) return;
-    throw new TrilogError("not_leader", `Cannot compact ${label}: its leader has changed`);
-  }
-}
-
-/** The stamp of an entry's newest message when that was first in the log. */
-function newestIn({ data, timeMs }: Entry): number {
-  const command = isBatch(data) ? null : decodeCommand(data);
-  return command?.kind === "place" ? command.newestMs : timeMs;
 }

@@ -36,6 +36,7 @@ import {
   watchClock,
 } from "../partition/retention_plan.ts";
 import { Compaction, type CompactionOptions } from "./compaction.ts";
+import { DAY_MS, tombstoneLagMs } from "./compaction_schedule.ts";
 import { changeBounds, type ServedPartition } from "./served_partition.ts";
 
 /** Level from which on a partition begins at a message rather than at a batch. */
@@ -82,7 +83,8 @@ export class Retention {
     const nowMs = trustedNowMs(watch);
     this.compaction.lookAfter(partition, settings.retentionMs, nowMs);
     if (!machine.places.isEmpty) return this.dropPlaced(partition, settings, nowMs);
-    const plan = retentionPlan(segmentsOf(partition), settings, nowMs, clock.wallMs());
+    const segments = segmentsOf(partition);
+    const plan = retentionPlan(segments, settings, nowMs, clock.wallMs());
     if (replica.diskFull) return this.makeRoom(partition, plan);
     const { trimTo } = plan;
     const planned = trimTo !== null && drops(partition, trimTo) ? trimTo : 0;
@@ -95,7 +97,8 @@ export class Retention {
       });
       return this.propose(partition, { kind: "trim", index });
     }
-    const last = replica.store.segmentStarts().at(-1);
+    // A crash or a full disk may have cost later segments the checkpoint that a trim needs.
+    const last = segments.findLast(({ stampBeforeMs }) => stampBeforeMs !== null) ?? segments[0];
     const holdsMessages = last !== undefined && machine.offsetFrom(last.first) < machine.endOffset;
     if (isStampDue(holdsMessages, replica.raft.lastTimeMs, settings, nowMs)) {
       this.propose(partition, { kind: "stamp" });
@@ -131,17 +134,20 @@ export class Retention {
 
 /** Ends segments so that messages can go by the limits, and by compaction. */
 function divideLog(partition: ServedPartition, settings: TopicSettings): void {
-  const { replica: { store }, machine } = partition;
+  const { replica: { store, checkpoints }, machine } = partition;
   const compaction = partition.compaction();
   const byAgeMs = rollAfterMs(settings);
   if (compaction === null) {
-    store.rollAfterMs = byAgeMs;
+    store.rollAfterMs = checkpoints.maxIntervalMs = byAgeMs;
     store.segmentSize.retainedBytes = settings.retentionBytes;
     return;
   }
   const { segmentMs, segmentBytes, longestLagMs } = compaction;
-  const spanMs = Math.min(byAgeMs || Infinity, segmentMs, longestLagMs);
+  const deadlineMs = Math.min(byAgeMs || Infinity, longestLagMs);
+  const spanMs = Math.min(deadlineMs, segmentMs, tombstoneLagMs(compaction));
   store.rollAfterMs = Math.max(SHORTEST_ROLL_MS, spanMs);
+  // A short `segment.ms` does not count here: without a round, its checkpoints would pile up.
+  checkpoints.maxIntervalMs = Math.max(SHORTEST_ROLL_MS, Math.min(deadlineMs, DAY_MS));
   // What is live is kept.
   const retainedBytes = Math.min(settings.retentionBytes || Infinity, machine.places.sizeBytes);
   store.segmentSize.retainedBytes = Math.max(1, Math.min(retainedBytes, SEGMENTS * segmentBytes));

@@ -23,6 +23,12 @@ import { COMPACTED_SINCE } from "./compaction.ts";
 import type { BrokerContext } from "./rebuilding.ts";
 import type { Hosted, ServedPartition } from "./served_partition.ts";
 
+/**
+ * The lost replicas may have held elections of which neither the survivor nor the managers heard. Kafka
+ * clients ignore a leader whose epoch is below one that they have seen, so terms skip this many.
+ */
+const SKIPPED_TERMS = 1_000;
+
 /** Makes the replica of the wanted epoch from an older one. */
 export async function succeed(
   { self, hosting, clock, node, assignments }: BrokerContext,
@@ -37,7 +43,7 @@ export async function succeed(
   await hosting.succeed(hosted, beginning, (from, to) =>
     copyLog(from, to, {
       membership,
-      term: leaderTerm,
+      term: Math.max(leaderTerm, from.recovered.hardState.term) + SKIPPED_TERMS,
       commands: topic === HOMES_TOPIC ? [] : beginningOf(from, offset).map(encodeCommand),
       pause: () => sleep(clock, 0),
     }));

@@ -178,7 +178,10 @@ export class ClusterView implements TopicIds {
    */
   leaderOf(topic: string, partition: PartitionMetadata): KnownLeader | null {
     const { leader, leaderTerm } = partition;
-    const raft = this.host.served(topic, partition.partition)?.replica.raft;
+    const served = this.host.served(topic, partition.partition);
+    // The terms of a deleted topic of this name, or from before a recovery, are not this partition's.
+    const isCurrent = served?.groupId === partition.groupId && served.epoch >= partition.epoch;
+    const raft = isCurrent ? served.replica.raft : undefined;
     const isFresher = raft !== undefined && raft.term >= leaderTerm;
     const own = this.last?.brokers.find(({ id }) => id === this.host.name)?.replicaId;
     if (isFresher && raft.leader !== null) {

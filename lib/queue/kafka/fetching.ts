@@ -4,11 +4,12 @@
  */
 
 import { limits } from "../../base/limits.ts";
-import { emptyBatch } from "../batch/batch_header.ts";
+import { emptyBatch, patchLeaderEpoch } from "../batch/batch_header.ts";
 import { Fetching, Gathering, mayLag, type Reads } from "../broker/fetching.ts";
 import type { Handler, RequestContext } from "./dispatcher.ts";
 import { kafkaError, readingErrorOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
+import { reportsCurrentTerm, requireCurrentEpoch } from "./leader_epochs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import { forPartitions } from "./parts.ts";
 import { nameOf, partitionFor } from "./producing.ts";
@@ -80,7 +81,7 @@ export function fetchHandler(host: KafkaHost, unread: UnreadAnswers): Handler<"F
           topic,
           topicId,
           partitions: partitions.map((wanted) =>
-            respond(mayRead ? wanted : { ...wanted, ...refused }, context)
+            respond(host, mayRead ? wanted : { ...wanted, ...refused }, context)
           ),
         };
       }),
@@ -97,17 +98,19 @@ async function open(
   host: KafkaHost,
   context: RequestContext,
   named: NamedTopic,
-  { partition: index, fetchOffset, partitionMaxBytes }: PartitionRequest,
+  { partition: index, currentLeaderEpoch, fetchOffset, partitionMaxBytes }: PartitionRequest,
   maxBytes: number,
   reads: Reads,
 ): Promise<Gathering> {
   const topic = nameOf(host, named, index);
   const partition = partitionFor(host, context, "consume", topic, index);
+  requireCurrentEpoch(partition, currentLeaderEpoch);
   if (mayLag(partition, fetchOffset)) await partition.replica.readBarrier();
   return new Gathering(partition, fetchOffset, Math.min(partitionMaxBytes, maxBytes), reads);
 }
 
 function respond(
+  host: KafkaHost,
   { request, outcome }: Wanted,
   { clientId, peer, spent }: RequestContext,
 ): PartitionResponse {
@@ -118,6 +121,9 @@ function respond(
   }
   const { partition: { startOffset, machine, replica, trace }, nextOffset, batches } = outcome;
   trace.fetched(fetchOffset, nextOffset, clientId ?? "", peer.host);
+  if (reportsCurrentTerm(host, outcome.partition)) {
+    for (const batch of batches) patchLeaderEpoch(batch, replica.raft.term);
+  }
   for (const batch of batches) spent?.push(batch);
   const { endOffset } = machine;
   return {

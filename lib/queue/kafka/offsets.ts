@@ -8,6 +8,7 @@ import type { ServedPartition } from "../broker/served_partition.ts";
 import type { Handlers } from "./dispatcher.ts";
 import { kafkaError, readingErrorOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
+import { epochAt, NO_EPOCH, requireCurrentEpoch } from "./leader_epochs.ts";
 import { forPartitions } from "./parts.ts";
 import { readsAt } from "./fetching.ts";
 import { partitionFor } from "./producing.ts";
@@ -30,7 +31,8 @@ export function offsetHandlers(host: KafkaHost): Handlers {
         const { partitionIndex, timestamp } = wanted;
         try {
           const partition = partitionFor(host, context, "consume", name, partitionIndex);
-          const found = await find(partition, timestamp, readsAt(isolationLevel));
+          requireCurrentEpoch(partition, wanted.currentLeaderEpoch);
+          const found = await find(host, partition, timestamp, readsAt(isolationLevel));
           const oldStyleOffsets = found.offset === undefined ? [] : [found.offset];
           return { partitionIndex, errorCode: kafkaError.none, oldStyleOffsets, ...found };
         } catch (thrown) {
@@ -43,6 +45,7 @@ export function offsetHandlers(host: KafkaHost): Handlers {
         const { partition: index, leaderEpoch } = wanted;
         try {
           const partition = partitionFor(host, context, "consume", topic, index);
+          requireCurrentEpoch(partition, wanted.currentLeaderEpoch);
           partition.requireLeader("look up epochs of");
           await partition.replica.readBarrier();
           const end = endOf(partition, leaderEpoch);
@@ -56,15 +59,20 @@ export function offsetHandlers(host: KafkaHost): Handlers {
 }
 
 /** The place that `timestamp` means, or the first message that is not older; empty without one. */
-async function find(partition: ServedPartition, timestamp: number, reads: Reads): Promise<Offset> {
-  const { groupId, epoch, machine, replica } = partition;
-  const leaderEpoch = replica.raft.term;
+async function find(
+  host: KafkaHost,
+  partition: ServedPartition,
+  timestamp: number,
+  reads: Reads,
+): Promise<Offset> {
+  const { groupId, epoch, machine } = partition;
   if (TIERED.includes(timestamp)) return {};
   const isEarliest = timestamp === EARLIEST || timestamp === EARLIEST_LOCAL;
   const at = timestamp === LATEST ? "latest" : isEarliest ? "earliest" : "time";
   const greatest = timestamp === GREATEST_TIMESTAMP;
   const timeMs = greatest ? machine.latestTimestampMs : timestamp;
   const { offset } = await listOffsets(partition, { groupId, epoch, at, timeMs }, reads);
+  const leaderEpoch = epochAt(host, partition, offset);
   if (at !== "time") return { offset, leaderEpoch };
   const found = timestampAt(partition, offset, reads);
   return found === null ? {} : { offset, timestamp: found, leaderEpoch };
@@ -80,12 +88,14 @@ function timestampAt(partition: ServedPartition, offset: number, reads: Reads): 
 
 /**
  * The last epoch (a Raft term) up to `leaderEpoch` that has entries, and the offset after its last message:
- * what a client has read beyond that was never committed.
+ * what a client has read beyond that was never committed. Whatever a leader served in that epoch lies
+ * before this offset, whichever term its entries have.
  */
 function endOf(
   { machine, replica: { store, appliedIndex, raft } }: ServedPartition,
   leaderEpoch: number,
 ): { readonly leaderEpoch: number; readonly endOffset: number } {
+  if (leaderEpoch === NO_EPOCH) return { leaderEpoch, endOffset: -1 };
   if (leaderEpoch >= raft.term) return { leaderEpoch: raft.term, endOffset: machine.endOffset };
   const termAt = (index: number) => store.termAt(index) ?? Infinity;
   // Terms never fall along the log.

@@ -31,6 +31,7 @@ import {
   REQUEST_MS,
   topicsIn,
 } from "./groups/host.ts";
+import { NO_EPOCH } from "./leader_epochs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import {
   type Acquired,
@@ -393,7 +394,7 @@ function recordsOf(jobs: readonly WorkJob[]): Pick<Fetched, "records" | "acquire
       builder.add(key, value, timestampMs, headers);
     }
     const batch = builder.finish();
-    patchBaseOffset(batch, firstOffset, 0);
+    patchBaseOffset(batch, firstOffset, NO_EPOCH);
     records.push(batch);
     const lastOffset = firstOffset + to - from - 1;
     acquiredRecords.push({ firstOffset, lastOffset, deliveryCount: Math.min(attempt, 32_767) });

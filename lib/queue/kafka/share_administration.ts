@@ -16,6 +16,7 @@ import type { Handler, Handlers, RequestContext } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
 import { type GroupsHost, mayConsume } from "./groups/host.ts";
 import { listedBy, passes } from "./groups/mod.ts";
+import { NO_EPOCH } from "./leader_epochs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import { outcomeOf, resultOf } from "./outcomes.ts";
 import { NO_UUID } from "./schema.ts";
@@ -118,7 +119,13 @@ async function offsetsOf(
       );
       // -1: the group has not come there yet.
       const { first: startOffset, open: lag } = lane ?? { first: -1, open: -1 };
-      return { partitionIndex, startOffset, lag, leaderEpoch: 0, errorCode: kafkaError.none };
+      return {
+        partitionIndex,
+        startOffset,
+        lag,
+        leaderEpoch: NO_EPOCH,
+        errorCode: kafkaError.none,
+      };
     }),
   }));
   return { groupId, topics: found, ...outcome };

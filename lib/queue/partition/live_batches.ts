@@ -30,7 +30,6 @@ export type Placed = Pick<CommandOf<"place">, "batch" | "newestMs">;
 interface Part {
   readonly from: number;
   to: number;
-  readonly oldestMs: number;
   newestMs: number;
   readonly builder: BatchBuilder;
   /** That of its first batch. */
@@ -43,8 +42,8 @@ export class LiveBatches {
   private part: Part | null = null;
 
   /**
-   * `isLive`: which messages stay. `spanMs`: messages whose stamps are further apart are not joined, so
-   * that they can go by age.
+   * `isLive`: which messages stay. `spanMs`: time is divided into spans of this length, and messages
+   * of different spans are not joined, so that they can expire by age.
    */
   constructor(
     private readonly isLive: (record: StoredRecord) => boolean,
@@ -66,7 +65,6 @@ export class LiveBatches {
     const next: Part = this.part ?? {
       from,
       to,
-      oldestMs: newestMs,
       newestMs,
       builder: new BatchBuilder(undefined, baseTimestampMs),
       compression,
@@ -102,7 +100,10 @@ export class LiveBatches {
     live: readonly StoredRecord[],
   ): boolean {
     if (part.to !== from || to - part.from > MOST_OFFSETS) return false;
-    if (newestMs - part.oldestMs > this.spanMs) return false;
+    // Spans are fixed: otherwise each round would join a newer message, and the batch never expire.
+    if (Math.floor(newestMs / this.spanMs) !== Math.floor(part.newestMs / this.spanMs)) {
+      return false;
+    }
     const bytes = live.reduce((sum, record) => sum + sizeOf(record), 0);
     return part.builder.sizeBytes + bytes <= PART_BYTES;
   }

@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { walkSync } from "@std/fs";
 import { utf8 } from "../../../lib/base/bytes.ts";
+import { recordsOf } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { survey } from "../../../lib/queue/broker/succession.ts";
@@ -10,8 +11,10 @@ import { compactionOf } from "../../../lib/queue/protocol/mod.ts";
 import { Applier, batchOf } from "../partition/support.ts";
 import { NAMES, TestBrokers } from "./cluster.ts";
 
+const COMPACT = [{ name: "cleanup.policy", value: "compact" }];
+const ONE_SECOND = { tombstoneMs: 1_000, segmentMs: 1_000 };
 const compaction = compactionOf([
-  { name: "cleanup.policy", value: "compact" },
+  ...COMPACT,
   { name: "max.compaction.lag.ms", value: "1000" },
 ]);
 
@@ -40,6 +43,22 @@ Deno.test("a superseded value leaves every disk after the longest lag, though no
   }
   const left = await cluster.until("a leader", () => cluster.messages(cluster.leaders()[0]));
   assertEquals(left, ["1:no more"]);
+});
+
+Deno.test("a tombstone is removed from a partition to which nothing more is written", async () => {
+  await using cluster = await TestBrokers.start(3);
+  cluster.managers.level = 2;
+  cluster.want(NAMES, { compaction: { ...compactionOf(COMPACT)!, ...ONE_SECOND } });
+  const builder = new BatchBuilder();
+  builder.add(utf8("deleted"), utf8("1"), 1);
+  builder.add(utf8("deleted"), null, 1);
+  builder.add(utf8("kept"), utf8("2"), 1);
+  await cluster.deliver(builder.finish({ producerId: 7, producerEpoch: 0, baseSequence: 0 }));
+  await cluster.until("only the live message to be left", async () => {
+    const { batches } = await cluster.fetch(cluster.leaders()[0], 0);
+    return batches.flatMap((batch) => [...recordsOf(batch)].map(({ offset }) => offset)).join() ===
+      "2";
+  });
 });
 
 Deno.test("a survey tells of a replica whose compacted log begins behind messages that it needs", () => {

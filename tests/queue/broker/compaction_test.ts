@@ -4,8 +4,13 @@ import { EMPTY_BYTES, utf8 } from "../../../lib/base/bytes.ts";
 import { emptyBatch } from "../../../lib/queue/batch/batch_header.ts";
 import { recordsAsStored } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder, type FinishOptions } from "../../../lib/queue/batch/batch_writer.ts";
+import { Compaction } from "../../../lib/queue/broker/compaction.ts";
+import { silentLogger } from "../../../lib/base/logger.ts";
+import { systemClock } from "../../../lib/base/system_clock.ts";
+import { compactionOf } from "../../../lib/queue/protocol/mod.ts";
 import { LiveBatches } from "../../../lib/queue/partition/live_batches.ts";
 import { Applier, batchOf } from "../partition/support.ts";
+import { DAY_MS } from "../../../lib/queue/broker/compaction_schedule.ts";
 import { CompactionWorld, type Message, settings } from "./compaction_world.ts";
 
 function keyed(key: string, value: string | null): Message {
@@ -83,6 +88,122 @@ Deno.test("a deleted value goes within the longest lag, though nothing more is w
   const { logBytes } = world;
   await after(500);
   assertEquals(world.logBytes, logBytes, "what was judged asks for no other round");
+});
+
+/** One broker's compaction over several partitions; the function makes one pass over them. */
+function passOver(worlds: readonly CompactionWorld[]): () => Promise<void> {
+  const clock = { ...systemClock, nextTurn: queueMicrotask };
+  const compaction = new Compaction({ clock, logger: silentLogger, random: new Prng(1) });
+  return () => {
+    for (const { partition, nowMs } of worlds) compaction.lookAfter(partition, 0, nowMs);
+    return compaction.idle();
+  };
+}
+
+Deno.test("one pass compacts every partition that is due, not only the first", async () => {
+  const worlds = Array.from({ length: 8 }, () => new CompactionWorld());
+  const pass = passOver(worlds);
+  for (const last of [1, 3]) {
+    for (const world of worlds) {
+      world.produce([keyed("a", "1"), keyed("a", "2")]);
+      world.roll();
+    }
+    await pass();
+    assertEquals(worlds.map((world) => [...world.read().keys()]), worlds.map(() => [last]));
+  }
+});
+
+Deno.test("partitions that cannot be read or written do not keep others from compaction", async () => {
+  const worlds = Array.from({ length: 3 }, () => new CompactionWorld());
+  for (const world of worlds) {
+    world.settings = { ...settings, longestLagMs: 500 };
+    world.produce([keyed("a", "1"), keyed("a", "2")]);
+    world.roll();
+  }
+  worlds[0].rottenFrom = 1;
+  worlds[1].commandsLeft = 0;
+  await passOver(worlds)();
+  assertEquals([...worlds[2].read().keys()], [1]);
+});
+
+/** Lets time pass without a write, and returns the offsets that are left. */
+async function offsetsAfter(world: CompactionWorld, waitMs: number): Promise<number[]> {
+  world.pass(waitMs);
+  await world.compact();
+  return [...world.read().keys()];
+}
+
+Deno.test("with default settings, a quiet partition loses a deleted key in two days", async () => {
+  const world = new CompactionWorld();
+  world.settings = compactionOf([{ name: "cleanup.policy", value: "compact" }])!;
+  world.produce([keyed("a", "1"), keyed("b", "x".repeat(10_000))]);
+  world.roll();
+  await world.compact();
+  world.produce([keyed("a", null)]);
+  assertEquals(await offsetsAfter(world, DAY_MS - 1), [0, 1, 2]);
+  assertEquals(await offsetsAfter(world, 1), [1, 2]);
+  assertEquals(await offsetsAfter(world, DAY_MS - 1), [1, 2]);
+  world.changeLeader();
+  assertEquals(await offsetsAfter(world, 1), [1]);
+});
+
+Deno.test("a quiet partition without tombstones is searched once and never rewritten", async () => {
+  const world = new CompactionWorld();
+  world.settings = { ...settings, dirtyPermille: 500 };
+  world.produce([keyed("a", "x".repeat(10_000))]);
+  world.roll();
+  await world.compact();
+  world.produce([keyed("b", "1")]);
+  const { index } = world.applier;
+  await offsetsAfter(world, 10 * DAY_MS);
+  world.readBytes = 0;
+  world.pass(100 * DAY_MS);
+  await world.compact();
+  assertEquals([world.applier.index, world.readBytes], [index, 0]);
+});
+
+Deno.test("a tombstone of a later round is kept for its own time, and then removed", async () => {
+  const world = new CompactionWorld();
+  for (const key of ["a", "b"]) {
+    world.produce([keyed(key, null)]);
+    world.roll();
+    await offsetsAfter(world, 400);
+  }
+  assertEquals(await offsetsAfter(world, 600), [1]);
+  assertEquals(await offsetsAfter(world, 999), [1]);
+  assertEquals(await offsetsAfter(world, 1), []);
+});
+
+Deno.test("tombstones alone have a large partition rewritten at a limited rate", async () => {
+  const world = new CompactionWorld();
+  world.produce([keyed("a", "x".repeat(2 ** 18)), keyed("b", null)]);
+  world.roll();
+  await world.compact();
+  assertEquals(await offsetsAfter(world, settings.tombstoneMs), [0, 1]);
+  assertEquals(await offsetsAfter(world, 1_100), [0]);
+});
+
+Deno.test("the active segment of a quiet partition is compacted after segment.ms", async () => {
+  const world = new CompactionWorld();
+  world.settings = { ...settings, dirtyPermille: 500, segmentMs: 5_000 };
+  world.produce([keyed("a", "1"), keyed("a", "x".repeat(10_000))]);
+  assertEquals([await offsetsAfter(world, 4_999), await offsetsAfter(world, 1)], [[0, 1], [1]]);
+  world.produce([keyed("a", "3")]);
+  assertEquals(await offsetsAfter(world, 5_000), [1, 2], "the dirty ratio still applies");
+});
+
+Deno.test("frequent rounds do not keep old messages from expiring by age", async () => {
+  const world = new CompactionWorld();
+  const retentionMs = 8_000;
+  const firstMs = world.nowMs;
+  for (let round = 0; round < 20; round += 1) {
+    world.produce([keyed(`k${round}`, "1")]);
+    world.roll();
+    await world.compact(retentionMs);
+    world.pass(400);
+  }
+  const [{ newestMs }] = world.machine.places;
+  assert(newestMs - firstMs < retentionMs / 8, `the first batch is ${newestMs - firstMs} ms newer`);
 });
 
 Deno.test("aborted messages supersede none and go, and an open transaction stays as it is", async () => {

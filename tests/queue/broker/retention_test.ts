@@ -7,7 +7,8 @@ import { dropTrimmed, Retention } from "../../../lib/queue/broker/retention.ts";
 import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { decodeCommand } from "../../../lib/queue/partition/commands.ts";
 import { VirtualClock } from "../../virtual_time.ts";
-import { Applier, batchOf } from "../partition/support.ts";
+import { Applier, batchOf, sentBy } from "../partition/support.ts";
+import { TestBrokers } from "./cluster.ts";
 
 const HOUR_MS = 3_600_000;
 const LAST_STAMP_MS = 1_700_000_000_000;
@@ -115,4 +116,26 @@ Deno.test("a trim drops the log up to the last checkpoint before it, not up to a
     return dropped;
   };
   assertEquals([4, 5, 9, 10, 15].map(droppedFor), [null, 4, 4, 9, 14]);
+});
+
+Deno.test("messages expire although their segment is small against the partition's state", async () => {
+  await using cluster = await TestBrokers.start(1);
+  cluster.want(["b1"], { settings: { retentionBytes: 0, retentionMs: 2_000 } });
+  for (const producers of [100, 1, 1]) {
+    for (let id = 1; id <= producers; id += 1) {
+      await cluster.deliver(sentBy(1_000 + (cluster.partition("b1")?.machine.endOffset ?? 0), 0));
+    }
+    const { machine } = cluster.partition("b1")!;
+    await cluster.until("all messages to expire", () => machine.startOffset === machine.endOffset);
+  }
+});
+
+Deno.test("a segment is rolled again where the last roll has left no checkpoint", () => {
+  const present = { nowMs: LAST_STAMP_MS + HOUR_MS / 2, term: 3 };
+  const { partition, proposed } = partitionOf(present);
+  Object.assign(partition.replica.checkpoints, { list: () => [] });
+  const raft = { term: 3, lastTimeMs: LAST_STAMP_MS };
+  Object.defineProperty(partition.replica, "raft", { value: raft });
+  retentionAt(() => present.nowMs).lookAfter(partition, settings);
+  assertEquals(proposed, ["stamp"]);
 });

@@ -1,6 +1,6 @@
 /** Partitions that were recovered with loss, on real disks, and what a crash leaves of it. */
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import type { TrilogError } from "../../../lib/base/errors.ts";
@@ -56,6 +56,16 @@ Deno.test("a survivor's log goes on in the next epoch, its offsets above all tha
   await cluster.until("three voters", () => {
     return cluster.partition("b1")!.replica.raft.membership.voters.length === 3;
   });
+});
+
+Deno.test("terms after a recovery are above those of elections that the survivor missed", async () => {
+  await using cluster = await left();
+  const termOf = () => cluster.partition("b1")!.replica.raft.term;
+  const missedTerm = termOf() + 50;
+  recover(cluster, 10);
+  await inEpoch(cluster, "b1", 2);
+  await cluster.led("b1");
+  assert(termOf() > missedTerm, `the term is ${termOf()}`);
 });
 
 Deno.test("a disk that fails while the replica of the old epoch is closed ends the broker", async () => {

@@ -1,4 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
+import type { ServedPartition } from "../../../lib/queue/broker/served_partition.ts";
 import { ClusterView } from "../../../lib/queue/kafka/cluster_view.ts";
 import { Dispatcher } from "../../../lib/queue/kafka/dispatcher.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
@@ -58,12 +59,13 @@ Deno.test("the successor of a lost leader is waited for, but not by each client 
   const brokers = ["b1", "b2"].map((id) => {
     return { id, replicaId: id, address: "127.0.0.1:9", rack: "", alive: true };
   });
-  const partition = { partition: 0, groupId: "p", replicas: ["b1", "b2"], leader: "b3" };
+  const group = { groupId: "p", epoch: 1 };
+  const partition = { partition: 0, ...group, replicas: ["b1", "b2"], leader: "b3" };
   const topics = [{ name: "t", partitions: [{ ...partition, leaderTerm: 1 }] }];
   const nodes = brokers.map(({ id }, at) => ({ id, number: at + 1 }));
   const managers = { request: () => Promise.resolve({ clusterId: "c", topics, brokers, nodes }) };
   const raft = { term: 1, leader: null as string | null };
-  const ask = leaderNamer(clock, { managers, served: () => ({ replica: { raft } }) });
+  const ask = leaderNamer(clock, { managers, served: () => ({ ...group, replica: { raft } }) });
   const named = async () => {
     const { leaderId, tookMs } = await ask(null);
     return { leaderId, hasWaited: tookMs >= 100 };
@@ -73,6 +75,25 @@ Deno.test("the successor of a lost leader is waited for, but not by each client 
   raft.leader = null;
   assertEquals(await named(), { leaderId: 1, hasWaited: true });
   assertEquals(await named(), { leaderId: 1, hasWaited: false });
+});
+
+Deno.test("the epoch of a replica that awaits its removal is not reported for its successor", () => {
+  const raft = { term: 9, leader: "old" };
+  const served = () =>
+    ({ groupId: "p", epoch: 1, replica: { raft } }) as unknown as ServedPartition;
+  const view = new ClusterView({ ...HOST, served, hasConnection: () => true });
+  const leaderIn = (groupId: string, epoch: number) =>
+    view.leaderOf("t", {
+      partition: 0,
+      groupId,
+      epoch,
+      replicas: [],
+      leader: "new",
+      leaderTerm: 2,
+    });
+  assertEquals(leaderIn("p", 1), { replicaId: "old", epoch: 9 });
+  assertEquals(leaderIn("recreated", 1), { replicaId: "new", epoch: 2 });
+  assertEquals(leaderIn("p", 2), { replicaId: "new", epoch: 2 }, "after a recovery with loss");
 });
 
 withClient.test(

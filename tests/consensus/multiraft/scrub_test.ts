@@ -1,0 +1,26 @@
+/** The order in which scrubbing reads the logs of a process. */
+
+import { assertEquals } from "@std/assert";
+import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
+import type { ReplicaContext } from "../../../lib/consensus/multiraft/replica_context.ts";
+import { SCRUB, Scrub } from "../../../lib/consensus/multiraft/scrub.ts";
+import { sleep } from "../../../lib/base/clock.ts";
+import { VirtualClock } from "../../virtual_time.ts";
+
+Deno.test("a log that grows faster than it is scrubbed does not starve the other logs", async () => {
+  const clock = new VirtualClock();
+  const reads: string[] = [];
+  const replicaOf = (group: string, activeSegment: () => number) => {
+    const store = { firstIndex: () => 1, segmentStarts: () => [{ first: activeSegment() }] };
+    const read = (index: number) => (reads.push(`${group} ${index}`), [{ index }]);
+    return [group, { group, store, repair: { read } } as unknown as Replica] as const;
+  };
+  const groups = new Map([
+    replicaOf("busy", () => 3 + 2 * reads.length),
+    replicaOf("quiet", () => 2),
+  ]);
+  const context = { clock } as unknown as ReplicaContext<Replica>;
+  new Scrub(context, groups, SCRUB, () => false).stepIn();
+  await clock.settle(sleep(clock, 2_000));
+  assertEquals(reads, ["busy 1", "busy 2", "quiet 1"]);
+});
