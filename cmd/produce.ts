@@ -11,7 +11,8 @@ export const command = defineCommand({
     "message is on the disks of a majority of its replicas, exactly once. A message that is\n" +
     "refused ends the command at once. Ctrl-C sends what was read, then ends it.\n" +
     "With --input json a line is what `consume --json` prints: an object with value (null for\n" +
-    "none) and perhaps key, headers, partition, time and encoding.",
+    "none) and perhaps key, headers, partition, time and encoding. Other fields are ignored,\n" +
+    "with a warning.",
   examples: [
     "cat access.log | trilog produce logs",
     "echo reminder | trilog produce mails --delay 1h --ttl 1d",

@@ -1,7 +1,10 @@
 /**
- * PURE. Points in time as people type them and programs export them: `2026-11-21T08:00:00Z`, or
- * milliseconds since 1970. A time that names no zone is one of this machine's zone, with or without
- * hours.
+ * PURE. Points in time as people type them and programs export them: `2026-11-21T08:00:00Z`,
+ * `Sat, 21 Nov 2026 08:00:00 GMT`, or milliseconds since 1970. A time that names no zone is one of this
+ * machine's zone, with or without hours.
+ *
+ * `Date.parse` is not used because it guesses: it reads 31 February as 3 March, `04.03.2026` as 3 April
+ * and `job 1` as a day in 2001.
  */
 
 import { limits } from "./limits.ts";
@@ -11,9 +14,30 @@ export type ReadTime =
   /** Follows the name of what was read, such as "time". */
   | { readonly fault: string };
 
-const DATE = /^([+-]\d{6}|\d{4})-(\d\d)-(\d\d)/;
-const CLOCK = /^(?:[Tt]| +)(\d\d):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?/;
-const ZONE = /^ *(?:(Z|z|UTC|GMT)|([+-])(\d\d):?(\d\d)?)$/;
+/** The weekday before a date, and the zone's name that JavaScript puts behind it. */
+const DECORATION = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*\.?,? +| *\([^()]*\)$/gi;
+const CLOCK = /(?:T|,? +)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?(?: *([AP])M\b)?/i;
+/** A name, an offset, or both: `PST`, `+01:00`, `GMT+0100`, and Go's `+0100 CET`. */
+const ZONE =
+  /^ *(Z|UTC?|GMT|[ECMP][SD]T)?(?: *([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?(?: [A-Z]{2,5})?)?(?= |$)/i;
+const ZONE_AFTER_DATE = /(?<=\d) *(?:Z|UTC?|GMT)$/i;
+/** The North American zones that RFC 5322 defines, in hours east of UTC. */
+const ZONE_HOURS: Readonly<Record<string, number>> = {
+  ...{ EST: -5, CST: -6, MST: -7, PST: -8 },
+  ...{ EDT: -4, CDT: -5, MDT: -6, PDT: -7 },
+};
+
+/** Dates whose order is certain: the year comes first, or the month has a name. */
+const DATES = [
+  /^(?<year>[+-]\d{6}|\d{4})[-/.](?<month>\d\d?|[a-z]+)(?:[-/.](?<day>\d\d?))?$/i,
+  /^(?:(?<day>\d\d?)[- ]+)?(?<month>[a-z]+)[-., ]+(?<year>\d{4})$/i,
+  /^(?<day>\d\d?)[- ]+(?<month>[a-z]+)[- ]+(?<year>\d\d)$/i,
+  /^(?<month>[a-z]+)[-. ]+(?<day>\d\d?)[-, ]+(?<year>\d{4})$/i,
+];
+const MONTHS = [
+  ...["january", "february", "march", "april", "may", "june"],
+  ...["july", "august", "september", "october", "november", "december"],
+];
 
 /** Numbers outside of 1973 to 2286 are no milliseconds: seconds and microseconds lie there. */
 const LEAST_MS = 1e11;
@@ -24,20 +48,12 @@ export function readTime(given: unknown): ReadTime {
   if (typeof given === "number" || typeof given === "bigint") return fromNumber(Number(given));
   const text = typeof given === "string" ? given.trim() : "";
   if (/^-?\d+$/.test(text)) return fromNumber(Number(text));
-  const date = DATE.exec(text);
   const shown = JSON.stringify(given) ?? "nothing";
-  const noTime = { fault: `${shown} is not a time such as 2026-11-21T08:00:00Z` };
-  if (date === null) return noTime;
-  const clock = CLOCK.exec(text.slice(date[0].length));
-  const zoneText = text.slice(date[0].length + (clock?.[0].length ?? 0));
-  const zone = ZONE.exec(zoneText);
-  if (zoneText !== "" && (zone === null || clock === null)) return noTime;
-  const [year, month, day] = date.slice(1).map(Number);
-  const [hour, minute, second] = (clock ?? []).slice(1, 4).map((part) => Number(part ?? 0));
-  const ms = Math.floor(Number(`0.${clock?.[4] ?? 0}`) * 1_000);
-  const fields = [year, month - 1, day, hour ?? 0, minute ?? 0, second ?? 0, ms] as const;
+  const parsed = parse(text.replace(DECORATION, ""));
+  if (parsed === null) return { fault: `${shown} is not a time such as 2026-11-21T08:00:00Z` };
+  const { fields, zoneMs } = parsed;
   if (!isReal(fields)) return { fault: `${shown} is not on the calendar or the clock` };
-  const timeMs = zone === null ? localMs(fields) : utcMs(fields) - offsetMs(zone);
+  const timeMs = zoneMs === null ? localMs(fields) : utcMs(fields) - zoneMs;
   if (timeMs < 0) return { fault: `${shown} is before 1970` };
   return timeMs <= limits.timestampMs ? { timeMs } : { fault: `${shown} is after all time` };
 }
@@ -52,7 +68,51 @@ type Fields = readonly [
   ms: number,
 ];
 
+/** `zoneMs` is null where the text names no zone. The year may follow the time, as `date` prints it. */
+function parse(text: string): { readonly fields: Fields; readonly zoneMs: number | null } | null {
+  const clock = CLOCK.exec(text);
+  if (clock === null) {
+    const date = parseDate(text.replace(ZONE_AFTER_DATE, ""));
+    return date && { fields: [...date, 0, 0, 0, 0], zoneMs: ZONE_AFTER_DATE.test(text) ? 0 : null };
+  }
+  const rest = text.slice(clock.index + clock[0].length);
+  const zone = ZONE.exec(rest);
+  const date = zone && parseDate(text.slice(0, clock.index) + rest.slice(zone[0].length));
+  if (zone === null || date === null) return null;
+  const [, hours, minutes, seconds = "0", fraction = "0", half] = clock;
+  const ms = Number(fraction.padEnd(3, "0").slice(0, 3));
+  const fields = [
+    ...date,
+    hourOf(Number(hours), half),
+    Number(minutes),
+    Number(seconds),
+    ms,
+  ] as const;
+  return { fields, zoneMs: offsetMs(zone) };
+}
+
+function parseDate(text: string): readonly [year: number, month: number, day: number] | null {
+  const groups = DATES.map((form) => form.exec(text)?.groups).find((found) => found !== undefined);
+  if (groups === undefined) return null;
+  const { year, month, day = "1" } = groups;
+  const named = MONTHS.findIndex((name) =>
+    month.length >= 3 && name.startsWith(month.toLowerCase())
+  );
+  const number = named >= 0 ? named : Number(month) - 1;
+  // RFC 5322 reads a year of two digits as one from 1950 to 2049.
+  const century = year.length > 2 ? 0 : Number(year) < 50 ? 2000 : 1900;
+  return Number.isNaN(number) ? null : [century + Number(year), number, Number(day)];
+}
+
+/** `half` is the A or P of a twelve-hour clock. NaN: that clock has no such hour. */
+function hourOf(hours: number, half: string | undefined): number {
+  if (half === undefined) return hours;
+  return hours > 12 ? NaN : hours % 12 + (half.toUpperCase() === "P" ? 12 : 0);
+}
+
 function fromNumber(number: number): ReadTime {
+  // Zero is the same time in every unit.
+  if (number === 0) return { timeMs: 0 };
   if (Number.isInteger(number) && number >= LEAST_MS && number < MOST_MS) return { timeMs: number };
   const finer = number < MOST_MS * 1_000 ? "microseconds" : "nanoseconds";
   const unit = number < LEAST_MS ? "seconds" : finer;
@@ -61,10 +121,11 @@ function fromNumber(number: number): ReadTime {
 }
 
 /** Whether there is such a day, and such a time on it. */
-function isReal([year, month, day, hour, minute, second]: Fields): boolean {
+function isReal([year, month, day, hour, minute, second, ms]: Fields): boolean {
   const date = new Date(utcMs([year, month, day, 0, 0, 0, 0]));
   const isDay = date.getUTCMonth() === month && date.getUTCDate() === day;
-  return isDay && hour < 24 && minute < 60 && second < 60;
+  const isEndOfDay = hour === 24 && minute + second + ms === 0;
+  return isDay && (isEndOfDay || hour < 24 && minute < 60 && second < 60);
 }
 
 /** `Date.UTC` takes the years 0 to 99 for those from 1900 on. */
@@ -80,6 +141,9 @@ function localMs([year, month, day, ...clock]: Fields): number {
   return date.setHours(...clock);
 }
 
-function offsetMs([, , sign, hours = "0", minutes = "0"]: RegExpExecArray): number {
-  return (sign === "-" ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
+function offsetMs([, name, sign, hours, minutes = "0"]: RegExpExecArray): number | null {
+  if (sign !== undefined) {
+    return (sign === "-" ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
+  }
+  return name === undefined ? null : (ZONE_HOURS[name.toUpperCase()] ?? 0) * 3_600_000;
 }

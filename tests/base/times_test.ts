@@ -31,6 +31,35 @@ Deno.test("times read as exports write them", () => {
   assertEquals(msOf("1970-01-01T00:00:00.005Z"), 5);
 });
 
+Deno.test("unambiguous notations are read as earlier releases read them, by Date.parse", () => {
+  using _ = variable("TZ", "Pacific/Auckland");
+  const texts = [
+    "Wed, 04 Mar 2026 08:00:00 GMT",
+    "Wed, 4 Mar 2026 08:00 -0330",
+    "Wednesday, 04-Mar-26 08:00:00 GMT",
+    "Wed Mar 04 2026 08:00:00 GMT+0100 (Central European Standard Time)",
+    "Wed Mar  4 08:00:00 2026",
+    "Wed Mar  4 08:00:00 UTC 2026",
+    "Wed Mar  4 12:30:00 AM PST 2026",
+    "Wed Mar 04 08:00:00 +0100 2026",
+    "March 4, 2026, 8:00 PM",
+    "Sept. 4, 2026 12:00 pm EDT",
+    "4 March 2026",
+    "04-MAR-2026",
+    "Mar 2026",
+    "2026/03/04 08:00:00",
+    "2026-3-4",
+    "2026-03-04 8:00",
+    "2026-03-04Z",
+    "2026-03-04T24:00:00Z",
+    "2026-03-04T08:00:00.001Z",
+    "2026-03-04 08:00:00 GMT+1",
+    "2026-03-04 08:00:00.57 +0000 UTC",
+  ];
+  for (const text of texts) assertEquals(msOf(text), Date.parse(text), text);
+  assertEquals(msOf(0), 0);
+});
+
 Deno.test("a day begins at midnight in the machine's zone, as its hours do", () => {
   {
     using _ = variable("TZ", "Pacific/Auckland");
@@ -50,13 +79,24 @@ Deno.test("what is on no calendar is refused, as are other notations", () => {
     "2026-13-01",
     "2026-11-21T24:01Z",
     "2026-11-21T08:60Z",
+    "Tue, 31 Feb 2026 08:00:00 GMT",
+    "Nov 21, 2026 13:00 PM",
   ];
   for (const text of unreal) {
     assertEquals(faultOf(text), `"${text}" is not on the calendar or the clock`);
   }
   assertEquals(msOf("2028-02-29T00:00Z"), Date.UTC(2028, 1, 29));
   for (
-    const text of ["12/11/2026", "21.11.2026", "2026-11-21Z", "2026-11-21T08:00 CET", "", "soon"]
+    const text of [
+      "12/11/2026",
+      "21.11.2026",
+      "job 1",
+      "Nov 21",
+      "2026-11-21T08:00+25:00",
+      "2026-11-21T08:00 CET",
+      "",
+      "soon",
+    ]
   ) {
     assertMatch(faultOf(text), /is not a time such as 2026-11-21T08:00:00Z$/, text);
   }

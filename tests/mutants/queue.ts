@@ -88,6 +88,14 @@ export const queueMutants: readonly Mutant[] = [
     killers: ["tests/queue/broker/retention_test.ts"],
   },
   {
+    name: "level-rises-over-a-user-topic",
+    file: "lib/consensus/node/level_service.ts",
+    find: "    if (obstacle !== null) {",
+    put: '    if (obstacle === "") {',
+    breaks: "A user's topic with the internal name is taken for the cluster's own.",
+    killers: ["tests/queue/manager/internal_topic_test.ts"],
+  },
+  {
     name: "aborted-message-supersedes",
     file: "lib/queue/broker/compaction.ts",
     find: "const records = isVoid ? [] : recordsAsStored(batch);",

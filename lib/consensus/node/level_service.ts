@@ -4,9 +4,18 @@
  * at once, or names the missing servers.
  */
 
-import { type Decoded, flag, list, nullable, record, text, whole } from "../../base/codec.ts";
+import {
+  type Decoded,
+  flag,
+  list,
+  nullable,
+  record,
+  since,
+  text,
+  whole,
+} from "../../base/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { RunningTime } from "../../base/running_time.ts";
@@ -32,8 +41,10 @@ export const levelStateCodec = record({
   next: nullable(whole),
   /** Servers that do not support that level, or are not connected. */
   missing: list(record({ name: text, level: whole, connected: flag })),
-  /** When it is raised; null while a server is missing. */
+  /** When it is raised; null while a server is missing, or while there is an obstacle. */
   inMs: nullable(whole),
+  /** What stored data prevents the next level, and what to do about it. */
+  obstacle: since(THIRD_LEVEL, nullable(text), null),
 });
 export type LevelState = Decoded<typeof levelStateCodec>;
 
@@ -54,6 +65,9 @@ const LOOK_MS = 1_000;
 export class LevelService {
   /** Participants beside the group's members, such as the brokers of a cluster. */
   others: () => readonly Participant[] = () => [];
+  /** What stored data prevents a rise from `level`, and what to do about it; null: nothing does. */
+  obstacle: (level: number) => string | null = () => null;
+  private loggedObstacle: string | null = null;
   /** Since when all take part in a higher level than the present one. */
   private since: { readonly level: number; readonly ms: number } | null = null;
   private raising = false;
@@ -92,7 +106,7 @@ export class LevelService {
     this.lookedMs = nowMs;
     const replica = this.options.replica();
     const level = replica?.isLeader ? this.commonLevel(replica) : FIRST_LEVEL;
-    if (replica === null || level <= replica.level) {
+    if (replica === null || level <= replica.level || this.isBlocked(replica)) {
       this.since = null;
       return;
     }
@@ -104,10 +118,28 @@ export class LevelService {
     });
   }
 
-  /** Throws `unsupported_version` or `unavailable` where a server is missing. */
+  /** Logs an obstacle once, because nobody may be asking for the level. */
+  private isBlocked({ level }: Replica): boolean {
+    const reason = this.obstacle(level);
+    if (reason !== null && reason !== this.loggedObstacle) {
+      this.options.logger.warn("the level cannot be raised", { reason });
+    }
+    this.loggedObstacle = reason;
+    return reason !== null;
+  }
+
+  /** Throws `unsupported_version` or `unavailable` where a server is missing or data is in the way. */
   private async raiseNow(replica: Replica): Promise<void> {
-    const { next, missing } = this.state(replica);
+    // A new leader may not have applied the entry that made an obstacle.
+    if (this.state(replica).next !== null) await replica.readBarrier();
+    const { next, missing, obstacle } = this.state(replica);
     if (next === null) return;
+    if (obstacle !== null) {
+      throw new TrilogError(
+        "unsupported_version",
+        `Cannot raise the level to ${next}: ${obstacle}`,
+      );
+    }
     if (missing.length === 0) return await this.raiseTo(replica, this.commonLevel(replica));
     const state = missing.map(missingText).join(", ");
     const code = missing.every((one) => one.connected) ? "unsupported_version" : "unavailable";
@@ -141,8 +173,11 @@ export class LevelService {
       : participants.filter((one) => !one.connected || one.level < next);
     const { since } = this;
     const waitedMs = since === null ? 0 : this.running.nowMs() - since.ms;
-    const inMs = common > level ? Math.max(0, Math.round(this.afterMs - waitedMs)) : null;
-    return { level, next, missing, inMs };
+    const obstacle = next === null ? null : this.obstacle(level);
+    const inMs = common > level && obstacle === null
+      ? Math.max(0, Math.round(this.afterMs - waitedMs))
+      : null;
+    return { level, next, missing, inMs, obstacle };
   }
 
   private participants(replica: Replica): LevelState["missing"] {

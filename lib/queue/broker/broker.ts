@@ -136,6 +136,7 @@ export class Broker {
       syncs,
       host,
       identity: directory,
+      clusterLevel: () => this.knownLevel(),
       coordinators: {
         prepare: () => this.positions.prepare(),
         takesPart: (question) => takesPart(this.queue, question),
@@ -153,7 +154,9 @@ export class Broker {
     });
     const { managers } = queue;
     const home = (groupId: string, epoch: number) => this.hosted(groupId, epoch, true);
-    const homes = () => Array.from({ length: HOMES }, (_, at) => this.served(HOMES_TOPIC, at));
+    const homes = () =>
+      Array.from({ length: HOMES }, (_, at) => this.served(HOMES_TOPIC, at))
+        .map((partition) => partition?.home ? partition : undefined);
     this.homes = new Homes({ clock, logger, access, queue, homes, home, rpc });
     this.positions = new Positions(queue, () => this.level);
     this.users = options.access !== undefined
@@ -165,6 +168,12 @@ export class Broker {
     this.retention = new Retention({ clock, logger, random });
     this.finished = new FinishedMessages(this.positions, logger);
     this.offsetCleaning = new OffsetCleaning(queue, this.positions, this.homes, logger);
+  }
+
+  /** The cluster's level, by the managers' word or by what is stored here; null: neither tells it. */
+  private knownLevel(): number | null {
+    const level = Math.max(this.level, this.process.directory.level);
+    return level === FIRST_LEVEL && this.registration !== null ? null : level;
   }
 
   private newSteering(): Steering {

@@ -39,7 +39,7 @@ import {
   writeNotes,
 } from "./hosting_notes.ts";
 import { ReplicaFiles, type ReplicaFilesOptions, unless } from "./replica_files.ts";
-import { type ReplicaStartOptions, startReplica } from "./replica_start.ts";
+import { type ReplicaStartOptions, startReplica, storesGroups } from "./replica_start.ts";
 import type { Hosted, PartitionIdentity, ServedPartition } from "./served_partition.ts";
 
 export interface HostingOptions extends ReplicaFilesOptions, ReplicaStartOptions {
@@ -450,6 +450,8 @@ export class Hosting {
   /** Opens a replica that lies on the disk; one whose log has rotted is quarantined. */
   open(hosted: Hosted): void {
     if (hosted.partition !== null || hosted.notes.state !== "open") return;
+    // It is opened with the first assignments, which come with the level.
+    if (storesGroups(hosted.notes, this.options) === null) return;
     let store: LogStore | null = null;
     try {
       store = this.files.openStore(hosted.directory, raftGroup(hosted.notes));

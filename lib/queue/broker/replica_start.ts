@@ -6,7 +6,7 @@ import { raftOptions } from "../../consensus/multiraft/raft_options.ts";
 import type { LogStore } from "../../consensus/storage/store.ts";
 import { GroupMachine } from "../groups/machine.ts";
 import { PartitionMachine } from "../partition/machine.ts";
-import { HOMES_TOPIC } from "../protocol/work.ts";
+import { HOMES_SINCE, HOMES_TOPIC } from "../protocol/mod.ts";
 import { type HostingNotes, raftGroup } from "./hosting_notes.ts";
 import type { LatestAssignments } from "./latest_assignments.ts";
 import type { Coordinators } from "./participation.ts";
@@ -21,6 +21,21 @@ export interface ReplicaStartOptions {
   readonly assignments: Pick<LatestAssignments, "replica">;
   /** Without it no partition takes part in transactions. */
   readonly coordinators?: Coordinators;
+  /** The cluster's level; null while it is not known. By default it is one that has group coordinators. */
+  readonly clusterLevel?: () => number | null;
+}
+
+/**
+ * Whether a replica stores the state of groups; null while that is not known. At level 1 the name of the
+ * internal topic can only be that of a user's topic, which keeps the cluster at that level.
+ */
+export function storesGroups(
+  { topic }: HostingNotes,
+  { clusterLevel = () => HOMES_SINCE }: ReplicaStartOptions,
+): boolean | null {
+  if (topic !== HOMES_TOPIC) return false;
+  const level = clusterLevel();
+  return level === null ? null : level >= HOMES_SINCE;
 }
 
 /** Throws `unsupported_version` for a stored state that a replica here could not go on from. */
@@ -37,7 +52,7 @@ export function startReplica(
   options: ReplicaStartOptions,
 ): ServedPartition {
   const machine = new PartitionMachine();
-  const home = notes.topic === HOMES_TOPIC ? new GroupMachine() : null;
+  const home = storesGroups(notes, options) ? new GroupMachine() : null;
   const replica = options.host.open({
     group: raftGroup(notes),
     machine: home ?? machine,

@@ -274,7 +274,9 @@ export class Manager {
   private serveTopics({ rpc, machine, leadership, gate }: GatedContext): void {
     const ownTopic: Check<Named> = ({ name }, call) => {
       gate.require(call, "admin", name);
-      if (name === protocol.HOMES_TOPIC) throw isInternal();
+      // An earlier release let users take the name. They must be able to delete such a topic.
+      const isUserTopic = leadership.level < protocol.HOMES_SINCE && machine.state.topics.has(name);
+      if (name === protocol.HOMES_TOPIC && !isUserTopic) throw isInternal();
     };
     const withRoom: Check<NewTopic> = (request, call) => {
       ownTopic(request, call);
@@ -313,9 +315,9 @@ export class Manager {
   private async openHomes(call: Call): Promise<void> {
     const { leadership } = this;
     await leadership.barrier(call);
-    if (this.options.machine.state.topics.has(protocol.HOMES_TOPIC)) return;
     // Older brokers would take the homes of groups for partitions.
     if (leadership.level < protocol.HOMES_SINCE) throw tooLow();
+    if (this.options.machine.state.topics.has(protocol.HOMES_TOPIC)) return;
     const settings = { retentionBytes: 0, retentionMs: 0 };
     const topic = { name: protocol.HOMES_TOPIC, partitions: protocol.HOMES, settings };
     try {

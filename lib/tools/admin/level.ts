@@ -18,8 +18,12 @@ export async function showLevel(
   await printResult(output, state, levelText(state));
 }
 
-function levelText({ level, next, missing, inMs }: LevelState): string {
+function levelText({ level, next, missing, inMs, obstacle }: LevelState): string {
   if (next === null) return `level ${level}; no server knows a higher one`;
+  if (obstacle !== null) {
+    const blocked = `level ${level}; level ${next} is blocked: ${obstacle}`;
+    return [blocked, ...missing.map(missingText)].join("\n");
+  }
   if (inMs !== null) {
     return `level ${level}; all servers know level ${next}: it is raised in ` +
       `${roundedDuration(inMs)}, or now with --raise`;

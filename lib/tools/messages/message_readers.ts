@@ -3,7 +3,7 @@
 import { textOf, utf8 } from "../../base/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { notJson, parseJson } from "../../base/json.ts";
-import { suggestion } from "../../base/suggest.ts";
+import { nearestWord } from "../../base/suggest.ts";
 import { readTime } from "../../base/times.ts";
 import { visible } from "../../base/visible.ts";
 import { OPEN_LINE } from "../../queue/client/lines.ts";
@@ -77,12 +77,26 @@ const FIELDS = ["value", "key", "headers", "partition", "time", "encoding"];
 /** Of these only the message that was consumed can tell. */
 const PASSED_OVER = ["topic", "offset", "compression"];
 
-/** A line is an object with the {@link FIELDS}; what is null is absent. */
-export function jsonReader(common: Common): MessageReader {
+/** Input whose field names are data would otherwise cause a warning for each line. */
+const MOST_UNKNOWN_FIELDS = 10;
+
+/**
+ * A line is an object with the {@link FIELDS}; what is null is absent. Other fields are ignored, and
+ * `warn` hears of each once.
+ */
+export function jsonReader(
+  common: Common,
+  warn: (warning: string) => void = () => {},
+): MessageReader {
+  const reported = new Set<string>();
   return (line) => {
     const text = textIn(line).trim();
     if (text === "") return null;
     const { value, ...fields } = objectOf(text);
+    const unknown = unknownFields(fields).filter((name) => !reported.has(name))
+      .slice(0, MOST_UNKNOWN_FIELDS - reported.size);
+    for (const name of unknown) reported.add(name);
+    if (unknown.length > 0) warn(unknownFieldsWarning(unknown));
     const given = Object.entries(fields).filter(([, field]) => field !== null);
     const { key = null, headers = [], partition, time, encoding } = Object.fromEntries(given);
     if (encoding !== undefined && encoding !== "base64") throw invalid("encoding", '"base64"');
@@ -125,13 +139,30 @@ function objectOf(text: string): Record<string, unknown> {
     const hint = Array.isArray(parsed) ? "; jq -c '.[]' makes lines of a list" : "";
     throw refused(`it is no object with a value${hint}`);
   }
-  const stray = Object.keys(parsed).find((name) => ![...FIELDS, ...PASSED_OVER].includes(name));
-  if (stray !== undefined) {
-    const hint = suggestion(stray, FIELDS) || `; it may have ${FIELDS.join(", ")}`;
-    throw refused(`there is no field ${visible(stray)}${hint}`);
-  }
-  if (!("value" in parsed)) throw refused("it is no object with a value");
-  return { ...parsed };
+  if ("value" in parsed) return { ...parsed };
+  const misspelt = unknownFields(parsed).find((name) => nearestWord(name, FIELDS) === "value");
+  const hint = misspelt === undefined
+    ? ""
+    : `; did you mean value instead of ${visible(misspelt)}?`;
+  throw refused(`it is no object with a value${hint}`);
+}
+
+function unknownFields(message: object): string[] {
+  return Object.keys(message).filter((name) =>
+    !FIELDS.includes(name) && !PASSED_OVER.includes(name)
+  );
+}
+
+function unknownFieldsWarning(names: readonly string[]): string {
+  const described = names.map((name) => {
+    // Other tools call it `timestamp` or `time_ms`.
+    const meant = /^time/i.test(name) ? "time" : nearestWord(name, FIELDS);
+    return meant === null ? visible(name) : `${visible(name)} (did you mean ${meant}?)`;
+  });
+  const ignored = `ignoring the unknown field${names.length > 1 ? "s" : ""} ${
+    described.join(", ")
+  }`;
+  return `${ignored}; a message may have ${FIELDS.join(", ")}`;
 }
 
 function timeIn(given: unknown): number {

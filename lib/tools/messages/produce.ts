@@ -95,7 +95,7 @@ export function produceLines(
     const state = "with --acks leader a message may be lost, and has no offset yet";
     throw new TrilogError("usage", `Cannot use --receipts: ${state}`);
   }
-  const toMessage = dueReader(readerOf(flags), dueOf(flags), () => systemClock.wallMs());
+  const toMessage = dueReader(readerOf(flags, terminal), dueOf(flags), () => systemClock.wallMs());
   return withClient(flags, async (client) => {
     const producer = client.producer({
       lingerMs: flags.linger,
@@ -141,13 +141,17 @@ function inputOf({ input, keySeparator }: ProduceFlags, terminal: Terminal) {
 }
 
 /** How the flags say that a line is read. */
-function readerOf({ input, keySeparator, partition, header }: ProduceFlags): MessageReader {
+function readerOf(
+  { input, keySeparator, partition, header }: ProduceFlags,
+  terminal: Terminal,
+): MessageReader {
   const headers = header.map(parseHeader);
   const common = { headers, ...(partition === undefined ? {} : { partition }) };
   if (input === "lines") {
     return lineReader(keySeparator === undefined ? undefined : separatorOf(keySeparator), common);
   }
-  if (keySeparator === undefined) return jsonReader(common);
+  const warn = (warning: string) => printError(terminal, `warning: ${warning}`);
+  if (keySeparator === undefined) return jsonReader(common, warn);
   throw new TrilogError("usage", "Cannot use --key-separator: with --input json a line has a key");
 }
 

@@ -15,10 +15,10 @@ export function parsePosition(text: string): LogPosition | null {
   const digits = ungrouped(text);
   if (/^\d{1,15}$/.test(digits)) return { kind: "offset", offset: Number(digits) };
   if (/^-\d{1,15}$/.test(digits)) return { kind: "before_end", count: -Number(digits) };
-  // Words are no times, and neither are numbers below 0.
-  if (!/^\d/.test(text)) return null;
   const time = readTime(text);
   if ("timeMs" in time) return { kind: "time", timeMs: time.timeMs };
+  // A word or a negative number was probably not meant as a time.
+  if (!/^\d/.test(text)) return null;
   throw new TrilogError("usage", `Cannot use time: ${time.fault}`);
 }
 

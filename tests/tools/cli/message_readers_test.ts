@@ -55,6 +55,21 @@ Deno.test("blank lines are no messages, and what is null is absent", () => {
   assertEquals(read(absent), { key: null, value: utf8("a"), headers: [] });
 });
 
+Deno.test("unknown fields are ignored, with one warning for each name", () => {
+  const warnings: string[] = [];
+  const reader = jsonReader({ headers: [] }, (warning) => warnings.push(warning.split(";")[0]));
+  const read = (more: object) => reader(utf8(JSON.stringify({ value: "a", ...more })));
+  for (const more of [{ offset: 1 }, { partitoin: 1, id: 7 }, { id: 8 }, { timestamp: 1, id: 9 }]) {
+    assertEquals(read(more), { key: null, value: utf8("a"), headers: [] });
+  }
+  assertEquals(warnings, [
+    'ignoring the unknown fields "partitoin" (did you mean partition?), "id"',
+    'ignoring the unknown field "timestamp" (did you mean time?)',
+  ]);
+  for (let line = 0; line < 100; line += 1) read({ [`field ${line}`]: 1 });
+  assertEquals(warnings.length, 9, "ten names are reported at most");
+});
+
 Deno.test("a tab can be typed as a separator", () => {
   assertEquals([separatorOf("\\t"), separatorOf("\\0"), separatorOf(";")], ["\t", "\0", ";"]);
   const { key, value } = lineReader(separatorOf("\\t"), common)(utf8("alice\t12.50\n"))!;
@@ -75,8 +90,7 @@ Deno.test("what is no message is refused, and the error says why", () => {
     ['{"value":"a","time":1795248000}', "these look like seconds"],
     ['{"value":"a","time":"2026-02-31"}', "not on the calendar"],
     ['{"value":"a","partition":1448231907301539841}', "partition"],
-    ['{"value":"a","timestamp":1}', 'no field "timestamp"; it may have value, key'],
-    ['{"value":"a","partitoin":1}', "did you mean partition?"],
+    ['{"Value":"a"}', 'did you mean value instead of "Value"?'],
     ['{"value":"a","headers":{}}', "headers"],
     ['{"value":"a","headers":[null]}', "headers"],
   ];
