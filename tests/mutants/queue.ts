@@ -74,8 +74,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "current-epoch-ignored",
     file: "lib/queue/kafka/leader_epochs.ts",
-    find: "currentLeaderEpoch === term) return;",
-    put: "currentLeaderEpoch >= term) return;",
+    find: "epoch === term) return null;",
+    put: "epoch >= term) return null;",
     breaks: "A deposed leader serves a client that knows of its successor.",
     killers: ["tests/queue/kafka/leader_epochs_test.ts"],
   },

@@ -502,8 +502,8 @@ export class Replica {
   private checkpoint(): void {
     const { meta } = this.applied;
     if (meta.last.index === 0 || this.writes.adopting) return;
-    const { checkpoints, machine, raft } = this;
-    if (checkpoints.dueAfter(meta.last.index, raft.lastTimeMs)) checkpoints.begin(machine, meta);
+    if (!this.checkpoints.dueAfter(meta.last.index, this.raft.lastTimeMs)) return;
+    this.checkpoints.begin(this.machine, meta);
   }
 
   /**

@@ -9,7 +9,7 @@ import { Fetching, Gathering, mayLag, type Reads } from "../broker/fetching.ts";
 import type { Handler, RequestContext } from "./dispatcher.ts";
 import { kafkaError, readingErrorOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
-import { reportsCurrentTerm, requireCurrentEpoch } from "./leader_epochs.ts";
+import { EpochCheck, reportsCurrentTerm } from "./leader_epochs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
 import { forPartitions } from "./parts.ts";
 import { nameOf, partitionFor } from "./producing.ts";
@@ -46,6 +46,7 @@ export class UnreadAnswers {
 export function fetchHandler(host: KafkaHost, unread: UnreadAnswers): Handler<"Fetch"> {
   // A connection has one fetch at a time, so the limit of connections bounds those that wait.
   const fetching = new Fetching(host.clock, Infinity);
+  const epochs = new EpochCheck(host.clock);
   return async (request, context) => {
     // Sessions are not kept: the client is to name all its partitions each time (KIP-227). One that only
     // begins or ends a session, or has none, names them.
@@ -62,7 +63,7 @@ export function fetchHandler(host: KafkaHost, unread: UnreadAnswers): Handler<"F
       // Named a hundred thousand times, it would be looked at as often for each new message.
       if (named.has(label)) return { request: partition, outcome: kafkaError.invalidRequest };
       named.add(label);
-      const opened = open(host, context, { name, topicId }, partition, maxBytes, reads);
+      const opened = open(host, epochs, context, { name, topicId }, partition, maxBytes, reads);
       return { request: partition, outcome: await opened.catch(readingErrorOf) };
     }, signal);
     const outcomes = topics.flatMap(({ partitions }) => partitions.map(({ outcome }) => outcome));
@@ -96,6 +97,7 @@ export function readsAt(isolationLevel: number): Reads {
 
 async function open(
   host: KafkaHost,
+  epochs: EpochCheck,
   context: RequestContext,
   named: NamedTopic,
   { partition: index, currentLeaderEpoch, fetchOffset, partitionMaxBytes }: PartitionRequest,
@@ -104,7 +106,8 @@ async function open(
 ): Promise<Gathering> {
   const topic = nameOf(host, named, index);
   const partition = partitionFor(host, context, "consume", topic, index);
-  requireCurrentEpoch(partition, currentLeaderEpoch);
+  const confirmation = epochs.require(context.peer, partition, currentLeaderEpoch);
+  if (confirmation !== null) await confirmation;
   if (mayLag(partition, fetchOffset)) await partition.replica.readBarrier();
   return new Gathering(partition, fetchOffset, Math.min(partitionMaxBytes, maxBytes), reads);
 }

@@ -8,7 +8,7 @@ import type { ServedPartition } from "../broker/served_partition.ts";
 import type { Handlers } from "./dispatcher.ts";
 import { kafkaError, readingErrorOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
-import { epochAt, NO_EPOCH, requireCurrentEpoch } from "./leader_epochs.ts";
+import { epochAt, EpochCheck, NO_EPOCH } from "./leader_epochs.ts";
 import { forPartitions } from "./parts.ts";
 import { readsAt } from "./fetching.ts";
 import { partitionFor } from "./producing.ts";
@@ -25,13 +25,14 @@ const TIERED = [-5, -6];
 type Offset = Partial<Record<"offset" | "timestamp" | "leaderEpoch", number>>;
 
 export function offsetHandlers(host: KafkaHost): Handlers {
+  const epochs = new EpochCheck(host.clock);
   return {
     ListOffsets: async ({ topics, isolationLevel }, context) => ({
       topics: await forPartitions(host.clock, topics, async (wanted, { name }) => {
         const { partitionIndex, timestamp } = wanted;
         try {
           const partition = partitionFor(host, context, "consume", name, partitionIndex);
-          requireCurrentEpoch(partition, wanted.currentLeaderEpoch);
+          await epochs.require(context.peer, partition, wanted.currentLeaderEpoch);
           const found = await find(host, partition, timestamp, readsAt(isolationLevel));
           const oldStyleOffsets = found.offset === undefined ? [] : [found.offset];
           return { partitionIndex, errorCode: kafkaError.none, oldStyleOffsets, ...found };
@@ -45,7 +46,7 @@ export function offsetHandlers(host: KafkaHost): Handlers {
         const { partition: index, leaderEpoch } = wanted;
         try {
           const partition = partitionFor(host, context, "consume", topic, index);
-          requireCurrentEpoch(partition, wanted.currentLeaderEpoch);
+          await epochs.require(context.peer, partition, wanted.currentLeaderEpoch);
           partition.requireLeader("look up epochs of");
           await partition.replica.readBarrier();
           const end = endOf(partition, leaderEpoch);

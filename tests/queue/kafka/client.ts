@@ -24,7 +24,12 @@ export interface FetchOptions extends Partial<Omit<Asked<"Fetch">, "topics">> {
 export function fetchRequest(fetchOffset: number, options: FetchOptions = {}): Asked<"Fetch"> {
   const { topic = "g", partitions: numbers = [0], maxBytes = 1_000_000 } = options;
   const { partitionMaxBytes = maxBytes } = options;
-  const partitions = numbers.map((partition) => ({ partition, fetchOffset, partitionMaxBytes }));
+  const partitions = numbers.map((partition) => ({
+    partition,
+    currentLeaderEpoch: -1,
+    fetchOffset,
+    partitionMaxBytes,
+  }));
   const usual = { maxWaitMs: 0, minBytes: 1, maxBytes, isolationLevel: 0 };
   return { ...usual, ...options, topics: [{ topic, partitions }] };
 }

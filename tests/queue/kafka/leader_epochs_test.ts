@@ -6,6 +6,7 @@ import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
 import { batchesIn } from "../../../lib/queue/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import { UNKNOWN_EPOCH_MS } from "../../../lib/queue/kafka/leader_epochs.ts";
 import { compactionOf } from "../../../lib/queue/protocol/mod.ts";
 import { NAMES } from "../broker/cluster.ts";
 import { fetchRequest, type RawKafkaClient } from "./client.ts";
@@ -124,6 +125,20 @@ Deno.test("an older current epoch is fenced and a newer one is unknown, at every
     assertEquals(await errorsFor(client, term), Array(3).fill(usual));
     assertEquals(await errorsFor(client, term - 1), Array(3).fill(fencedLeaderEpoch));
     assertEquals(await errorsFor(client, term + 1), Array(3).fill(unknownLeaderEpoch));
+  }
+});
+
+Deno.test("a client that keeps the epoch of a deleted topic is served, by the leader only", async () => {
+  await using world = await afterElection();
+  const epoch = termAt(world, "b2") + 5;
+  const { none, notLeaderOrFollower, unknownLeaderEpoch } = kafkaError;
+  for (const [name, later] of [["b2", none], ["b1", notLeaderOrFollower]] as const) {
+    using client = await world.client(name);
+    assertEquals(await errorsFor(client, epoch), Array(3).fill(unknownLeaderEpoch));
+    await world.brokers.run(UNKNOWN_EPOCH_MS);
+    assertEquals(await errorsFor(client, epoch), Array(3).fill(later));
+    using another = await world.client(name);
+    assertEquals(await errorsFor(another, epoch), Array(3).fill(unknownLeaderEpoch));
   }
 });
 

@@ -138,6 +138,7 @@ Deno.test("a dead broker is no replica in sync, and no client is sent to it", as
 
 Deno.test("attack: a client writes to the topic in which the cluster keeps its groups", async () => {
   await using world = await KafkaWorld.start(1);
+  world.brokers.managers.level = 2;
   await world.found("p/9/0", HOMES_TOPIC);
   using client = await world.client("b1");
   const { responses } = await client.ask("Produce", 7, produceRequest(batchOf(1), 1, HOMES_TOPIC));
