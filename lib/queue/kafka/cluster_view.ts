@@ -123,6 +123,13 @@ export class ClusterView implements TopicIds {
     return new Map(topics.map((topic) => [topic.name, this.idOf(topic)]));
   }
 
+  async raftGroupsOf(names: readonly string[]): Promise<ReadonlyMap<string, readonly string[]>> {
+    const { topics } = names.length === 0 ? { topics: [] } : await this.read(names);
+    return new Map(
+      topics.map(({ name, partitions }) => [name, partitions.map(({ groupId }) => groupId)]),
+    );
+  }
+
   async allNames(): Promise<readonly string[]> {
     return (await this.read(null)).topics.map(({ name }) => name);
   }

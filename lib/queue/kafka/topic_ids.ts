@@ -33,6 +33,8 @@ function halfOf(clusterId: string): string {
 export interface TopicIds {
   namesOf(ids: readonly string[]): Promise<ReadonlyMap<string, string>>;
   idsOf(names: readonly string[]): Promise<ReadonlyMap<string, string>>;
+  /** The Raft groups of the partitions of each topic. */
+  raftGroupsOf(names: readonly string[]): Promise<ReadonlyMap<string, readonly string[]>>;
   allNames(): Promise<readonly string[]>;
 }
 

@@ -140,7 +140,7 @@ function objectOf(text: string): Record<string, unknown> {
     throw refused(`it is no object with a value${hint}`);
   }
   if ("value" in parsed) return { ...parsed };
-  const misspelt = unknownFields(parsed).find((name) => nearestWord(name, FIELDS) === "value");
+  const misspelt = unknownFields(parsed).find((name) => intendedField(name) === "value");
   const hint = misspelt === undefined
     ? ""
     : `; did you mean value instead of ${visible(misspelt)}?`;
@@ -153,10 +153,17 @@ function unknownFields(message: object): string[] {
   );
 }
 
+function intendedField(name: string): string | null {
+  // Other tools call it `timestamp` or `time_ms`.
+  if (/^time/i.test(name)) return "time";
+  // In a short name, two swapped letters are too many edits for `nearestWord`.
+  const letters = (word: string) => [...word].sort().join("");
+  return FIELDS.find((field) => letters(field) === letters(name)) ?? nearestWord(name, FIELDS);
+}
+
 function unknownFieldsWarning(names: readonly string[]): string {
   const described = names.map((name) => {
-    // Other tools call it `timestamp` or `time_ms`.
-    const meant = /^time/i.test(name) ? "time" : nearestWord(name, FIELDS);
+    const meant = intendedField(name);
     return meant === null ? visible(name) : `${visible(name)} (did you mean ${meant}?)`;
   });
   const ignored = `ignoring the unknown field${names.length > 1 ? "s" : ""} ${

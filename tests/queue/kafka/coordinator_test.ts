@@ -2,7 +2,11 @@
 
 import { assertEquals } from "@std/assert";
 import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
-import { openHomesMethod } from "../../../lib/queue/protocol/mod.ts";
+import {
+  createTopicMethod,
+  deleteTopicMethod,
+  openHomesMethod,
+} from "../../../lib/queue/protocol/mod.ts";
 import { eventually } from "../../real_time.ts";
 import { WholeCluster } from "../access/whole_cluster.ts";
 import type { RawKafkaClient } from "./client.ts";
@@ -121,4 +125,25 @@ Deno.test("a Kafka client's transaction with partitions and offsets of a group",
   assertEquals((await listed(null)).flat(), [id], "one broker lists it");
   assertEquals((await listed(`${id[0]}.*`)).flat(), [id]);
   assertEquals((await listed("no.*")).flat(), []);
+});
+
+Deno.test("a recreated topic has neither the offset nor the epoch that its predecessor had", async () => {
+  await using cluster = await WholeCluster.start();
+  await cluster.ask("root", openHomesMethod, { topics: [name] });
+  using client = await cluster.kafkaClient("root");
+  await eventually("a commit", async () => await commitAlone(client, 4) === none);
+  assertEquals([await offset(client, false), await epochOf(client)], [[none, 5], 4]);
+  const settings = { retentionBytes: 0, retentionMs: 0 };
+  await cluster.ask("root", deleteTopicMethod, { requestId: "delete", name });
+  await cluster.ask("root", createTopicMethod, {
+    requestId: "again",
+    name,
+    partitions: 1,
+    settings,
+  });
+  const committed = await eventually("an answer", async () => {
+    const [errorCode, found] = await offset(client, false);
+    return errorCode === none ? [found, await epochOf(client)] : null;
+  });
+  assertEquals(committed, [-1, -1]);
 });

@@ -35,6 +35,7 @@ async function shareWorld() {
     topicIds: {
       namesOf: (ids: string[]) =>
         Promise.resolve(new Map([...topics].filter(([id]) => ids.includes(id)))),
+      raftGroupsOf: () => Promise.resolve(new Map()),
       idsOf: () => Promise.resolve(new Map([...topics].map(([id, name]) => [name, id]))),
     },
   } as unknown as GroupsHost;

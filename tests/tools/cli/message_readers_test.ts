@@ -90,6 +90,7 @@ Deno.test("what is no message is refused, and the error says why", () => {
     ['{"value":"a","time":1795248000}', "these look like seconds"],
     ['{"value":"a","time":"2026-02-31"}', "not on the calendar"],
     ['{"value":"a","partition":1448231907301539841}', "partition"],
+    ['{"vlaue":"a"}', 'did you mean value instead of "vlaue"?'],
     ['{"Value":"a"}', 'did you mean value instead of "Value"?'],
     ['{"value":"a","headers":{}}', "headers"],
     ['{"value":"a","headers":[null]}', "headers"],

@@ -1,6 +1,8 @@
 /** Reads the committed offsets of consumer groups. */
 
+import { toTrilogError } from "../../../base/errors.ts";
 import { isValidName } from "../../../base/limits.ts";
+import type { PartitionPin } from "../../client/access.ts";
 import { storedGroupName } from "../../protocol/group_names.ts";
 import { keptOffsetMethod } from "../../protocol/mod.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
@@ -104,9 +106,15 @@ async function offsetsOf(
   const request = { group: groupId, born: view.born, generation };
   const queue = forRequest(host.queue);
   const named = topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions }));
+  // This broker may still route to a deleted topic of the same name. With that topic's offset and leader
+  // epoch a client would skip messages, and Java would ignore the new topic's lower epoch for ever.
+  const raftGroups = await host.topicIds.raftGroupsOf(named.map(({ name }) => name)).catch(() =>
+    null
+  );
   const found = await forPartitions(host.clock, named, async (index, { name }) => {
     if (!mayConsume(context, [name])) return noOffset(index, kafkaError.topicAuthorizationFailed);
-    return await readOne(queue, name, index, request, context);
+    const pin = { groupId: raftGroups?.get(name)?.[index] ?? null };
+    return await readOne(queue, name, index, pin, request, context);
   }, context.peer.signal);
   // Clients ask again where the group says so; the same word of a partition ends their programs.
   const { coordinatorLoadInProgress: later } = kafkaError;
@@ -134,11 +142,12 @@ async function readOne(
   queue: Partitions,
   topic: string,
   partitionIndex: number,
+  pin: PartitionPin,
   request: { readonly group: string; readonly born: number; readonly generation: number | null },
   { requireStable }: FetchContext,
 ): Promise<FetchedPartition> {
   try {
-    const bounds = { deadlineMs: REQUEST_MS, group: request.group };
+    const bounds = { deadlineMs: REQUEST_MS, group: request.group, pin };
     const { offset, metadata, undecided, leaderEpoch } = await queue
       .partitionRequest(topic, partitionIndex, keptOffsetMethod, request, bounds);
     if (undecided && requireStable) {
@@ -154,7 +163,8 @@ async function readOne(
       errorCode: kafkaError.none,
     };
   } catch (thrown) {
-    const errorCode = partitionError(thrown);
+    const isReplaced = toTrilogError(thrown).code === "topic_replaced";
+    const errorCode = isReplaced ? kafkaError.coordinatorLoadInProgress : partitionError(thrown);
     // Where there is no partition there is no offset either.
     const isMissing = errorCode === kafkaError.unknownTopicOrPartition;
     return noOffset(partitionIndex, isMissing ? kafkaError.none : errorCode);

@@ -137,6 +137,7 @@ export class GroupsWorld {
       groups: { request, of: () => ({ request }) },
       topicIds: {
         namesOf: (ids) => Promise.resolve(new Map(ids.includes(TOPIC_ID) ? [[TOPIC_ID, "t"]] : [])),
+        raftGroupsOf: () => Promise.resolve(new Map()),
         idsOf: (names) => Promise.resolve(new Map(names.map((name) => [name, TOPIC_ID]))),
         allNames: () => Promise.resolve(this.topicNames),
       },
