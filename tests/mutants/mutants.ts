@@ -6,6 +6,7 @@ import { joinMutants } from "./joins.ts";
 import { journalMutants } from "./journal.ts";
 import type { Mutant } from "./mutant.ts";
 import { operationsMutants } from "./operations.ts";
+import { permissionMutants } from "./permissions.ts";
 import { queueMutants } from "./queue.ts";
 import { raftMutants } from "./raft.ts";
 import { replicaMutants } from "./replica.ts";
@@ -18,6 +19,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...journalMutants,
   ...replicaMutants,
   ...joinMutants,
+  ...permissionMutants,
   ...addressMutants,
   ...operationsMutants,
   ...queueMutants,

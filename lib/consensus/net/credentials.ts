@@ -95,7 +95,9 @@ export class ProvenLogin {
     const present = users.find(name);
     if (verifiers === null || present === null) return false;
     if (present === verifiers) return true;
-    if (!isPresent(users, name, "sha-256", verifiers["sha-256"])) return false;
+    // Kafka's tools change the password of one mechanism at a time.
+    const hashes = ["sha-256", "sha-512"] as const;
+    if (!hashes.every((hash) => isPresent(users, name, hash, verifiers[hash]))) return false;
     // The same password, in a newer copy of the users.
     this.verifiers = present;
     return true;

@@ -391,8 +391,8 @@ class Router implements FrameSink, Client {
     private readonly identity: RemoteIdentity,
     private readonly addressed: readonly Resident[],
   ) {
-    this.session = new RpcSession(mux.options.rpc, connection, identity);
     this.login = new ProvenLogin(mux.options.admission.users, identity.principal);
+    this.session = new RpcSession(mux.options.rpc, connection, identity, this.login);
     this.network = networkAt(connection.remote);
     this.heardAt = mux.clients.now;
     const isClient = identity.role === "client";

@@ -12,7 +12,7 @@ import type { Packable } from "../../base/msgpack.ts";
 import { asCount, asText, Channel, checkFrame, malformedFrame } from "./channels.ts";
 import { endReason } from "./clients.ts";
 import type { Connection } from "./connection.ts";
-import type { Principal } from "./credentials.ts";
+import type { Principal, ProvenLogin } from "./credentials.ts";
 import type { RemoteIdentity } from "./handshake.ts";
 
 /** What a handler gets beside the parameters of a call. */
@@ -22,6 +22,8 @@ export interface Call {
   readonly caller: RemoteIdentity;
   /** What the caller may be trusted with: rights are judged by it alone. */
   readonly principal: Principal;
+  /** The login of the connection, which may end while a call waits. A delegated call has none. */
+  readonly login?: Pick<ProvenLogin, "isValid">;
   /** Address (`host:port`) that the call came from, for audit logs. */
   readonly from: string;
   /** Milliseconds until the caller gives up; 0 when it has. */
@@ -90,6 +92,7 @@ export class RpcSession {
     private readonly server: RpcServer,
     private readonly connection: Connection,
     private readonly caller: RemoteIdentity,
+    private readonly login: ProvenLogin,
   ) {}
 
   /** Whether no call of the connection runs. */
@@ -109,7 +112,8 @@ export class RpcSession {
     }
     const { clock } = this.server.options;
     const deadlineAt = clock.monotonicMs() + deadlineMs;
-    const call = new RunningCall(method, this.caller, this.connection, clock, deadlineAt);
+    const { caller, login, connection } = this;
+    const call = new RunningCall(method, caller, login, connection, clock, deadlineAt);
     this.run(id, frame[4], call);
   }
 
@@ -202,6 +206,7 @@ class RunningCall implements Call {
   constructor(
     readonly method: string,
     readonly caller: RemoteIdentity,
+    readonly login: ProvenLogin,
     readonly connection: Connection,
     private readonly clock: Clock,
     private readonly deadlineAt: number,

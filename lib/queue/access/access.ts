@@ -17,12 +17,14 @@ import {
   type UserVerifiers,
 } from "../../consensus/net/credentials.ts";
 import type { Grant, Right, UserRecord } from "../protocol/users.ts";
+import { HOMES_TOPIC } from "../protocol/work.ts";
 
 export type { Principal, Right };
 
 /** The whole cluster, where a right is checked; no topic has this name. */
 export const CLUSTER = "*";
-const ANY_TOPIC = "any topic";
+/** Stands for a topic in a check that a grant for any one topic satisfies. */
+export const ANY_TOPIC = "any topic";
 
 export class Access implements UserDirectory {
   private users: ReadonlyMap<string, UserRecord> | null;
@@ -72,6 +74,11 @@ export class Access implements UserDirectory {
     return this.users?.get(name)?.verifiers ?? null;
   }
 
+  /** The user that a caller is; null for other kinds of callers and for a removed user. */
+  userOf(principal: Principal): UserRecord | null {
+    return principal.kind === "user" ? this.users?.get(principal.name) ?? null : null;
+  }
+
   /** Rights of a user; none where there is no such user. */
   grantsOf(name: string): readonly Grant[] {
     return this.users?.get(name)?.grants ?? [];
@@ -88,9 +95,7 @@ export class Access implements UserDirectory {
 
   /** Throws like {@link authorize} where the caller has the right for no topic. */
   authorizeSomewhere(principal: Principal, right: Right): void {
-    const grants = principal.kind === "user" ? this.grantsOf(principal.name) : [];
-    const isAllowed = grants.some((grant) => grant.right === right || grant.right === "admin");
-    if (!isAllowed) this.authorize(principal, right, ANY_TOPIC);
+    this.authorize(principal, right, ANY_TOPIC);
   }
 
   /**
@@ -130,6 +135,9 @@ const verbs: Readonly<Record<Right, string>> = {
 };
 
 function covers(pattern: string, topic: string): boolean {
+  if (topic === ANY_TOPIC || pattern === CLUSTER) return true;
+  // The internal topic holds the groups of all users; a prefix such as `t*` does not mean it.
+  if (topic === HOMES_TOPIC) return pattern === topic;
   return pattern.endsWith("*") ? topic.startsWith(pattern.slice(0, -1)) : pattern === topic;
 }
 

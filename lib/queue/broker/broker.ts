@@ -49,6 +49,7 @@ import type { NodeInfo, ReplicaId } from "../../consensus/raft/types.ts";
 import { type ProcessOptions, ServerProcess } from "../../consensus/multiraft/process.ts";
 import { processFamilies } from "../../consensus/multiraft/process_metrics.ts";
 import { Access, type Principal } from "../access/access.ts";
+import { serveBrokerDelegated } from "../access/delegation.ts";
 import type { Right } from "../protocol/users.ts";
 import { DeferredSyncs } from "../../consensus/storage/deferred_syncs.ts";
 import { JournaledDisk } from "../../consensus/storage/journaled_disk.ts";
@@ -343,6 +344,7 @@ export class Broker {
     }, "peers");
     serve(rpc, leadersMethod, ({ groups }) => ({ leaders: this.knownLeaders(groups) }));
     this.homes.serve();
+    serveBrokerDelegated(rpc);
     const costly = new CostlyAnswers(this.clock);
     serve(rpc, metricsMethod, async (_, call) => {
       await costly.turn(call);

@@ -20,6 +20,7 @@ import {
 import type { TransactionOptions } from "./home_transactions.ts";
 import { noSuchPlace, runAtHome } from "./home_work.ts";
 import type { ServedPartition } from "./served_partition.ts";
+import { WorkPermissions } from "./work_permissions.ts";
 
 export interface HomeBackupOptions
   extends Pick<TransactionOptions, "access" | "queue" | "handle" | "keeperOf"> {
@@ -62,6 +63,8 @@ export function serveHomeBackups(options: HomeBackupOptions): void {
       if (topic) access.authorize(call.principal, "produce", topic);
     }
     await keeperOf(home);
+    new WorkPermissions(access, call.principal, home.home!.group(request.group))
+      .requireToAdd(request.page === null ? [] : [request.page.topic]);
     await restoreJobs(home, options.queue, request);
     await options.wake(home);
     return {};

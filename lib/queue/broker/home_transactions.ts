@@ -2,7 +2,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
-import { type Access, CLUSTER, type Principal } from "../access/access.ts";
+import type { Access } from "../access/access.ts";
 import { speaking } from "../access/delegation.ts";
 import type { PartitionRequest } from "../client/access.ts";
 import type { Client } from "../client/client.ts";
@@ -24,6 +24,7 @@ import {
   transactionalIdsMethod,
 } from "../protocol/mod.ts";
 import type { ServedPartition } from "./served_partition.ts";
+import { TransactionOwners } from "./transaction_owners.ts";
 
 export interface TransactionOptions {
   readonly access: Access;
@@ -41,14 +42,14 @@ export interface TransactionOptions {
 const MOST_ID_CHARACTERS = 1_000;
 
 export function serveTransactions({ access, queue, handle, keeperOf }: TransactionOptions): void {
+  const owners = new TransactionOwners(access, queue);
   handle(beginProducerMethod, async (home, { asker, id, timeoutMs, former }, call) => {
     const { principal } = speaking(call, asker, beginProducerMethod.name);
     access.authorizeSomewhere(principal, "produce");
     requireUsable(id, timeoutMs);
     const keeper = await keeperOf(home);
-    requireOwn(access, home, id, principal);
-    const user = principal.kind === "user" ? principal.name : "";
-    return await keeper.begin({ id, user, timeoutMs, former });
+    const begin = (user: string) => keeper.begin({ id, user, timeoutMs, former });
+    return await owners.asOwner(home, id, principal, begin);
   });
   handle(takePartMethod, async (home, request, call) => {
     const { id, partitions, groups } = request;
@@ -56,7 +57,7 @@ export function serveTransactions({ access, queue, handle, keeperOf }: Transacti
     access.authorizeSomewhere(principal, "produce");
     for (const { topic } of partitions) access.authorize(principal, "produce", topic);
     const keeper = await keeperOf(home);
-    requireOwn(access, home, id, principal);
+    owners.requireOwn(home, id, principal);
     const homes = [...new Set(groups.map(homeOf))]
       .map((partition) => ({ topic: HOMES_TOPIC, partition }));
     const places = await Promise.all([...partitions, ...homes].map((one) => placeOf(queue, one)));
@@ -69,7 +70,7 @@ export function serveTransactions({ access, queue, handle, keeperOf }: Transacti
     const { principal } = speaking(call, request.asker, endTransactionMethod.name);
     access.authorizeSomewhere(principal, "produce");
     const keeper = await keeperOf(home);
-    requireOwn(access, home, id, principal);
+    owners.requireOwn(home, id, principal);
     const end = () => {
       requireWaiting(call);
       return keeper.end({ id, producerId, producerEpoch, commit }, renew);
@@ -88,7 +89,7 @@ export function serveTransactions({ access, queue, handle, keeperOf }: Transacti
     const one = id === null ? undefined : transactions.get(id);
     const wanted = id === null ? [...transactions.all()] : one === undefined ? [] : [one];
     const { principal } = speaking(call, asker, transactionalIdsMethod.name);
-    return { ids: wanted.filter(({ id }) => isOwn(access, home, id, principal)).map(shown) };
+    return { ids: wanted.filter(({ id }) => owners.isOwn(home, id, principal)).map(shown) };
   });
   handle(takesPartMethod, async (home, { place, ...producer }) => {
     await keeperOf(home);
@@ -122,19 +123,6 @@ function requireUsable(id: string, timeoutMs: number): void {
 function requireWaiting({ signal }: Call): void {
   if (!signal.aborted) return;
   throw new TrilogError("cancelled", "Cannot change transaction: nobody waits for it any more");
-}
-
-/** An id belongs to the user who used it first. */
-function requireOwn(access: Access, home: ServedPartition, id: string, principal: Principal): void {
-  if (isOwn(access, home, id, principal)) return;
-  const state = "it is another user's; take another one";
-  throw new TrilogError("not_authorized", `Cannot use transactional id ${id}: ${state}`);
-}
-
-function isOwn(access: Access, { home }: ServedPartition, id: string, principal: Principal) {
-  const user = home!.transactions.get(id)?.user || null;
-  if (user === null || (principal.kind === "user" && principal.name === user)) return true;
-  return access.allows(principal, "admin", CLUSTER);
 }
 
 function shown(transaction: Transaction): TransactionalId {

@@ -20,7 +20,7 @@ import { PositionKeeper } from "../groups/position_keeper.ts";
 import { TransactionKeeper } from "../groups/transaction_keeper.ts";
 import { AUDITED } from "../members/context.ts";
 import { workFamilies } from "../groups/work_metrics.ts";
-import { maySet, requireNoWork } from "../groups/work_rules.ts";
+import { requireNoWork } from "../groups/work_rules.ts";
 import { positionIn } from "../partition/positions.ts";
 import {
   type AnswerOf,
@@ -46,10 +46,11 @@ import {
   saveJobsMethod,
   saveLaneMethod,
   traceJobMethod,
+  type WorkAnswer,
   workMethod,
   type WorkRequest,
 } from "../protocol/mod.ts";
-import { type Handlers, type Reach, serve } from "../protocol/calls.ts";
+import { type Handlers, hasLoginEnded, type Reach, serve } from "../protocol/calls.ts";
 import { encodeCommand, groupAnswer, type PositionCommand } from "../partition/commands.ts";
 import { type GroupOffsets, offsetMethods } from "./group_offsets.ts";
 import { takesPart } from "./participation.ts";
@@ -66,6 +67,7 @@ import {
 } from "./home_work.ts";
 import { QueueMessages } from "./queue_messages.ts";
 import type { ServedPartition } from "./served_partition.ts";
+import { WorkPermissions } from "./work_permissions.ts";
 
 export interface HomesOptions {
   readonly clock: Clock;
@@ -142,13 +144,7 @@ export class Homes {
 
   private serveWork(): void {
     const { access, queue } = this.options;
-    this.handle(workMethod, async (home, request, call) => {
-      for (const topic of request.topics) access.authorize(call.principal, "consume", topic);
-      const coordinator = await this.coordinator(home);
-      if (request.topics.length === 0) this.authorizeWhole(home, request.group, call);
-      this.authorizeSettings(home, request, call);
-      return await coordinator.work(request, call.from, () => call.signal.aborted);
-    });
+    this.handle(workMethod, (home, request, call) => this.work(home, request, call));
     this.handleGroup(describeWorkMethod, (home, coordinator, { group }) => {
       return describedWork(this.options.clock, home, coordinator, group);
     });
@@ -159,13 +155,13 @@ export class Homes {
     this.handle(deleteWorkMethod, async (home, { group }, call) => {
       const coordinator = await this.coordinator(home);
       if (home.home!.group(group) === undefined) return { existed: false };
-      this.authorize(home, group, call);
+      this.permissions(home, group, call).requireOwnership();
       return { existed: await coordinator.delete(group) };
     });
     this.handleGroup(resetWorkMethod, async (home, coordinator, { group, places }, call) => {
       for (const { topic } of places) access.authorize(call.principal, "consume", topic);
       const begun = places.filter(({ offset }) => offset !== null);
-      this.authorizeLetters(home, group, begun.map(({ topic }) => topic), call);
+      this.permissions(home, group, call).requireToAdd(begun.map(({ topic }) => topic));
       // Only the topic is authorized. Another partition's id would delete all groups' state of it.
       for (const place of begun) await queue.pinnedRoute(place.topic, place.partition, place);
       coordinator.requireIdle("reset", group);
@@ -178,7 +174,7 @@ export class Homes {
       access.authorize(call.principal, "consume", lane?.topic ?? "*");
       if (deadLetters) access.authorize(call.principal, "produce", deadLetters);
       const coordinator = await this.coordinator(home);
-      this.authorizeLetters(home, request.group, lane === null ? [] : [lane.topic], call);
+      this.permissions(home, request.group, call).requireToAdd(lane === null ? [] : [lane.topic]);
       await restoreLane(home, queue, request);
       coordinator.wake();
       return {};
@@ -308,7 +304,7 @@ export class Homes {
     serve(rpc, method, answer, reach);
   }
 
-  /** Serves a method about a work group, after {@link authorize}. */
+  /** Serves a method about an existing work group, for callers that may consume all its topics. */
   private handleGroup<Request extends PartitionRequest & { readonly group: string }, Answer>(
     method: Method<Request, Answer>,
     run: (
@@ -320,48 +316,33 @@ export class Homes {
   ): void {
     this.handle(method, async (home, request, call) => {
       const coordinator = await this.coordinator(home);
-      this.authorize(home, request.group, call);
+      if (home.home!.group(request.group) === undefined) throw noSuchWork(request.group);
+      this.permissions(home, request.group, call).requireAllTopics();
       return await run(home, coordinator, request, call);
     });
   }
 
-  /** Throws unless the caller may consume all that the group works on, or where there is none. */
-  private authorize({ home }: ServedPartition, group: string, call: Call): void {
-    const lanes = home!.group(group)?.lanes;
-    if (lanes === undefined) throw noSuchWork(group);
-    for (const { topic } of lanes.values()) {
-      this.options.access.authorize(call.principal, "consume", topic);
-    }
+  private permissions({ home }: ServedPartition, group: string, call: Call): WorkPermissions {
+    return new WorkPermissions(this.options.access, call.principal, home!.group(group));
   }
 
-  /** A request without topics needs the right to all of the group's, or to `*` if it has none. */
-  private authorizeWhole(home: ServedPartition, group: string, call: Call): void {
-    if (home.home!.group(group)?.lanes.size) this.authorize(home, group, call);
-    else this.options.access.authorize(call.principal, "consume", "*");
-  }
-
-  /** Settings hold for all topics of a group. */
-  private authorizeSettings(home: ServedPartition, request: WorkRequest, call: Call): void {
-    const { group, topics, settings } = request;
-    const sets = maySet(request) && Object.values(settings).some((value) => value !== null);
-    if (sets && home.home!.group(group) !== undefined) this.authorize(home, group, call);
-    const { deadLetters } = settings;
-    if (deadLetters) this.options.access.authorize(call.principal, "produce", deadLetters);
-    this.authorizeLetters(home, group, topics, call);
-  }
-
-  /** Adding a topic to a group needs the right to produce to its dead-letter topic. */
-  private authorizeLetters(
-    { home }: ServedPartition,
-    name: string,
-    topics: readonly string[],
-    call: Call,
-  ): void {
-    const group = home!.group(name);
-    const deadLetters = group?.settings.deadLetters;
-    const isNew = (topic: string) => !group!.lanes.values().some((lane) => lane.topic === topic);
-    if (!deadLetters || !topics.some(isNew)) return;
-    this.options.access.authorize(call.principal, "produce", deadLetters);
+  /** A worker's request may wait for jobs, and its permissions may end during the wait. */
+  private async work(home: ServedPartition, request: WorkRequest, call: Call): Promise<WorkAnswer> {
+    const { access } = this.options;
+    const { group, topics } = request;
+    this.permissions(home, group, call).requireConsume(topics);
+    const coordinator = await this.coordinator(home);
+    const permissions = this.permissions(home, group, call);
+    permissions.requireToWork(request);
+    const isRevoked = () =>
+      hasLoginEnded(call) ||
+      !topics.every((topic) => access.allows(call.principal, "consume", topic));
+    const isGone = () => call.signal.aborted || isRevoked();
+    const answer = await coordinator.work(request, call.from, isGone);
+    // A retry gets the first answer again, and the caller may have named another user's worker.
+    const others = answer.jobs.map(({ topic }) => topic).filter((topic) => !topics.includes(topic));
+    permissions.requireConsume(others);
+    return answer;
   }
 
   /** The present one, whose state is as new as any that was acknowledged before. */
@@ -417,6 +398,7 @@ export class Homes {
       barrier: () => home.replica.readBarrier(),
       managers: queue.managers,
       requireConsume: (call, topic) => access.authorize(call.principal, "consume", topic),
+      mayConsume: (call, topic) => access.allows(call.principal, "consume", topic),
     });
     const positions = new PositionKeeper({
       ...context,

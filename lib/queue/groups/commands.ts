@@ -100,6 +100,8 @@ const shapes = {
     fresh: t.whole,
     closed: t.nullable(t.whole),
   }),
+  /** From level 3 on: the id gets another owner, if `previous` still owns it. */
+  transfer_transactional_id: shape(70, { id: t.text, previous: t.label, user: t.label }),
   /** These take part in the id's transaction, which begins with them where none is open. */
   join_transaction: shape(15, {
     id: t.text,

@@ -213,6 +213,11 @@ export class GroupMachine implements StateMachine {
         return answered(() => identityAnswer.encode(transactions.join(command, timeMs)));
       case "end_transaction":
         return answered(() => identityAnswer.encode(transactions.end(command, context)));
+      case "transfer_transactional_id":
+        // Earlier builds do not know the command and answer false.
+        if (levelOf(context) < THIRD_LEVEL) return false;
+        transactions.transfer(command);
+        return true;
       case "hold_offsets":
         return answered(() => this.hold(command, levelOf(context)));
       default:

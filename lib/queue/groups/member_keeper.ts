@@ -41,6 +41,7 @@ export interface MemberKeeperOptions extends HomeLeadership {
   readonly managers: ManagerRequests;
   /** Throws where the caller may not consume a topic. */
   readonly requireConsume: (call: Call, topic: string) => void;
+  readonly mayConsume: (call: Call, topic: string) => boolean;
 }
 
 const REQUEST_MS = 2_500;
@@ -78,7 +79,7 @@ export class MemberKeeper {
   private reportedMs = -Infinity;
 
   constructor(private readonly options: MemberKeeperOptions) {
-    const { clock, logger, machine, requireConsume } = options;
+    const { clock, logger, machine, requireConsume, mayConsume } = options;
     this.rpc = new RpcServer({ clock, logger });
     this.duty = new Chores(logger, "could not look after the groups of a home");
     this.lookups = new Gatherer({
@@ -113,6 +114,7 @@ export class MemberKeeper {
       ...context,
       costly,
       requireConsume,
+      mayConsume,
       groupRetentionMs: () => this.retentionMs,
       kafkaMembers: this.kafkaGroups.liveness,
     });

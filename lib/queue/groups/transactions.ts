@@ -23,7 +23,7 @@ const stored = t.record({
   ...producer,
   /** What its owner was before: a repeat of the request that changed it is recognised by this. */
   former: t.nullable(identity),
-  /** The first user of the id; "" for a caller without login. */
+  /** The owner of the id (`../broker/transaction_owners.ts`); "" for a caller without login. */
   user: t.label,
   timeoutMs: t.whole,
   state: t.word("idle", "open", "ended"),
@@ -101,6 +101,12 @@ export class TransactionTable {
     const idle = { state: "idle", sinceMs: timeMs, places: [] } as const;
     this.put({ id, user: owner, timeoutMs, former, ended: known?.ended ?? null, ...next, ...idle });
     return next;
+  }
+
+  /** Of two users that take over an id at the same time, only the first becomes its owner. */
+  transfer({ id, previous, user }: CommandOf<"transfer_transactional_id">): void {
+    const known = this.ids.get(id);
+    if (known?.user === previous) this.ids.set(id, { ...known, user });
   }
 
   /** Throws `producer_fenced` where an id has another owner by now than this one; null: it is new. */

@@ -22,6 +22,8 @@ export interface Queue extends Pick<PartitionRequests, "clock" | "partitionReque
 export interface Exchange {
   readonly headers: HttpRequest["headers"];
   readonly principal: Principal;
+  /** The address of the client. */
+  readonly from: string;
   /** The managers as the client reaches them: they judge by its rights, and note its acts. */
   readonly managers: ManagerRequests;
   readonly parameters: Parameters;
@@ -29,6 +31,8 @@ export interface Exchange {
   readonly signal: AbortSignal;
   /** Whether the client may read the entries of a topic's logs; see `Access.mayReadLog`. */
   mayReadLog(topic: string): boolean;
+  /** Repeats the checks of the login and of the route's permission after a wait; throws the refusal. */
+  reauthorize(): void;
   /** Milliseconds left for the answer, at least 1. */
   leftMs(): number;
 }

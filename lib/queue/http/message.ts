@@ -73,6 +73,11 @@ export function success(fields: JsonFields): HttpAnswer {
   return json(200, { status: "success", ...fields });
 }
 
+/** The last server-sent event of a stream that cannot continue. */
+export function failureEvent({ code, message }: TrilogError): string {
+  return `event: failure\ndata: ${JSON.stringify({ code, message })}\n\n`;
+}
+
 /** The answer that says what went wrong; `fields`: what else is known. */
 export function failure(error: TrilogError, fields: JsonFields = {}): HttpAnswer {
   const { code, message } = error;

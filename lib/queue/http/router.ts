@@ -17,6 +17,7 @@ import { checkChange, checkHost } from "./browsers.ts";
 import type { Exchange, Route } from "./exchange.ts";
 import {
   failure,
+  failureEvent,
   type HttpAnswer,
   type HttpRequest,
   success,
@@ -139,6 +140,10 @@ export class HttpRouter {
     if (route.takes !== undefined) parameters.refuseUnknown(route.takes, PARAMETERS);
     admission.check(principal, route.method, route.path, parameters);
     const login = new ProvenLogin(admission.access, principal);
+    const reauthorize = () => {
+      if (!login.isValid) throw unserved("unauthorized", "the user has changed; log in again");
+      admission.check(principal, route.method, route.path, parameters);
+    };
     const endMs = clock.monotonicMs() + limits.answerMs;
     const late = new AbortController();
     const { promise: overdue, reject } = Promise.withResolvers<never>();
@@ -151,6 +156,8 @@ export class HttpRouter {
       const exchange = {
         headers: request.headers,
         principal,
+        from: request.from,
+        reauthorize,
         managers: delegated(managers, principal, request.from),
         parameters,
         signal: AbortSignal.any([request.signal, late.signal]),
@@ -163,18 +170,26 @@ export class HttpRouter {
       const given = await Promise.race([answer, overdue]);
       return given.parts === undefined
         ? given
-        : { ...given, parts: whileValid(login, given.parts) };
+        : { ...given, parts: whileAuthorized(reauthorize, given.parts) };
     } finally {
       timer.cancel();
     }
   }
 }
 
-/** The parts of an answer until its reader would have to log in again: they may come for days. */
-async function* whileValid(login: ProvenLogin, parts: AsyncIterable<string>) {
+/**
+ * The events of a stream, which may last for days, until its reader loses the login or the permission.
+ * A stream yields an empty part to have that checked while it has nothing to send.
+ */
+async function* whileAuthorized(reauthorize: () => void, parts: AsyncIterable<string>) {
   for await (const part of parts) {
-    if (!login.isValid) return;
-    yield part;
+    try {
+      reauthorize();
+    } catch (thrown) {
+      yield failureEvent(toTrilogError(thrown));
+      return;
+    }
+    if (part !== "") yield part;
   }
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
+import { delegatedPartitions } from "../access/delegation.ts";
 import { askHome, homeOf } from "../client/homes.ts";
 import {
   type Delivery,
@@ -50,10 +51,26 @@ async function take(queue: Queue, exchange: Exchange): Promise<HttpAnswer> {
   const worker = queue.newRequestId();
   const request = { worker, results: [], turn: 1, room, held: null, maxWaitMs };
   const { jobs, leaseMs } = await ask(queue, exchange, request);
+  try {
+    exchange.reauthorize();
+  } catch (thrown) {
+    // If the release fails, the jobs return when their lease expires.
+    if (jobs.length > 0) await release(queue, exchange, worker, jobs).catch(() => {});
+    throw thrown;
+  }
   return success({
     jobs: jobs.map((job) => fieldsOf(job, worker)),
     lease_seconds: leaseMs / 1_000,
   });
+}
+
+/** Returns jobs that a client may not have any more. The server does that with its own permissions. */
+function release(queue: Queue, exchange: Exchange, worker: string, jobs: readonly WorkJob[]) {
+  const results = jobs.map(({ lane, offset, delivery }) => {
+    return { lane, offset, delivery, outcome: "release", pauseMs: null } as const;
+  });
+  const work = { worker, results, turn: 0, room: 0, held: [], maxWaitMs: 0 };
+  return ask(queue, { ...exchange, principal: { kind: "client" } }, work);
 }
 
 async function end(queue: Queue, exchange: Exchange, outcome: Outcome): Promise<HttpAnswer> {
@@ -89,7 +106,9 @@ function ask(queue: Queue, exchange: Exchange, work: Work): Promise<WorkAnswer> 
     roomBytes: ROOM_BYTES,
   };
   const bounds = { deadlineMs: exchange.leftMs(), signal: exchange.signal };
-  return askHome(queue, homeOf(group), workMethod, request, bounds, topics);
+  const partitions = delegatedPartitions(queue, exchange.principal, exchange.from);
+  const homes = { ...partitions, managers: queue.managers };
+  return askHome(homes, homeOf(group), workMethod, request, bounds, topics);
 }
 
 function fieldsOf(job: WorkJob, worker: string): JsonFields {

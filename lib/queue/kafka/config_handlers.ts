@@ -20,6 +20,7 @@ import {
 } from "./configs.ts";
 import { type Handler, type Handlers, type RequestContext, requireRight } from "./dispatcher.ts";
 import { kafkaError, KafkaRefusal } from "./error_codes.ts";
+import { homesFor } from "./groups/host.ts";
 import type { KafkaHost } from "./host.ts";
 import type { KafkaRequest } from "./messages/mod.ts";
 import { forParts } from "./parts.ts";
@@ -121,7 +122,9 @@ function describeHandler(
       const message = `Cannot describe broker ${resourceName}: there is none of that number`;
       throw new KafkaRefusal(kafkaError.invalidRequest, message);
     }
-    if (resourceType === ResourceType.group) return await describeShareGroup(host, resourceName);
+    if (resourceType === ResourceType.group) {
+      return await describeShareGroup({ queue: homesFor(host, context.peer) }, resourceName);
+    }
     if (resourceType !== ResourceType.topic) return [];
     requireRight(context, "consume", resourceName);
     return describeSettings(await topicConfigs.read(await existingTopic(view, resourceName)));

@@ -56,6 +56,12 @@ export function requireRight({ peer }: RequestContext, right: TopicRight, topic:
   throw new KafkaRefusal(kafkaError.topicAuthorizationFailed, `Cannot use ${topic}: ${state}`);
 }
 
+/** Closes the connection if its login has ended while a request waited; the client then logs in again. */
+export function requireLogin({ login }: KafkaPeer): void {
+  if (!login.isMissing) return;
+  throw new TrilogError("unauthorized", "Cannot answer Kafka client: it has to log in, by SASL");
+}
+
 export interface RequestContext {
   readonly version: number;
   /** What the client calls itself; null where it has no name. */
@@ -116,10 +122,7 @@ export class Dispatcher {
       } is not spoken here`;
       throw new TrilogError("unsupported_version", `Cannot answer Kafka client: ${state}`);
     }
-    if (peer.login.isMissing && !openApis.includes(name)) {
-      const state = "it has to log in, by SASL";
-      throw new TrilogError("unauthorized", `Cannot answer Kafka client: ${state}`);
-    }
+    if (!openApis.includes(name)) requireLogin(peer);
     return await this.carryOut(name, header, reader, peer);
   }
 

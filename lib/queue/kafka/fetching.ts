@@ -6,7 +6,7 @@
 import { limits } from "../../base/limits.ts";
 import { emptyBatch, patchLeaderEpoch } from "../batch/batch_header.ts";
 import { Fetching, Gathering, mayLag, type Reads } from "../broker/fetching.ts";
-import type { Handler, RequestContext } from "./dispatcher.ts";
+import { type Handler, type RequestContext, requireLogin } from "./dispatcher.ts";
 import { kafkaError, readingErrorOf } from "./error_codes.ts";
 import type { KafkaHost } from "./host.ts";
 import { EpochCheck, reportsCurrentTerm } from "./leader_epochs.ts";
@@ -77,6 +77,9 @@ export function fetchHandler(host: KafkaHost, unread: UnreadAnswers): Handler<"F
         )[0];
         // The right may be gone since the request began to wait.
         const mayRead = name === undefined || context.peer.allows("consume", name);
+        if (mayRead && name !== undefined) {
+          requireLogin(context.peer);
+        }
         const refused = { outcome: kafkaError.topicAuthorizationFailed };
         return {
           topic,

@@ -21,11 +21,17 @@ import {
   type WorkRequest,
   type WorkResult,
 } from "../protocol/work.ts";
-import type { Handler, Handlers, KafkaPeer, RequestContext } from "./dispatcher.ts";
+import {
+  type Handler,
+  type Handlers,
+  type KafkaPeer,
+  type RequestContext,
+  requireLogin,
+} from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf } from "./error_codes.ts";
 import {
   type GroupsHost,
-  homesOf,
+  homesFor,
   isTemporary,
   mayConsume,
   REQUEST_MS,
@@ -153,16 +159,26 @@ class Sharing {
     if (group === null) return { errorCode: kafkaError.invalidGroupId, ...refused };
     const codes = await this.finish(session, group, request, context);
     const isOver = request.shareSessionEpoch === CLOSE;
-    const taken = isOver || request.isRenewAck || request.maxRecords === 0
-      ? null
-      : await this.take(session, group, request, context);
+    const takes = !isOver && !request.isRenewAck && request.maxRecords !== 0;
+    let taken: ReadonlyMap<string, WorkJob[]> | null = null;
+    let isDenied = false;
+    try {
+      if (takes) taken = await this.take(session, group, request, context);
+    } catch (thrown) {
+      if (toTrilogError(thrown).code !== "not_authorized") throw thrown;
+      isDenied = true;
+    }
+    // The end of the connection returns what was taken for a client whose password has changed.
+    requireLogin(context.peer);
+    const denied = takes ? await this.denied(session, context, isDenied) : new Set<string>();
     const partOf = (key: string): Fetched => ({
       partitionIndex: Number(key.split("/")[1]),
-      errorCode: kafkaError.none,
+      errorCode: denied.has(key) ? kafkaError.topicAuthorizationFailed : kafkaError.none,
       acknowledgeErrorCode: codes.get(key) ?? kafkaError.none,
       ...recordsOf(taken?.get(key) ?? []),
     });
-    const topics = Map.groupBy(new Set([...codes.keys(), ...taken?.keys() ?? []]), topicIdIn);
+    const keys = new Set([...codes.keys(), ...taken?.keys() ?? [], ...denied]);
+    const topics = Map.groupBy(keys, topicIdIn);
     return {
       errorCode: kafkaError.none,
       acquisitionLockTimeoutMs: session.leaseMs ?? USUAL_LEASE_MS,
@@ -189,6 +205,20 @@ class Sharing {
     };
   };
 
+  /** The partitions of a session that its client may not fetch; `all`: the group has refused it. */
+  private async denied(
+    { partitions }: ShareSession,
+    context: RequestContext,
+    all: boolean,
+  ): Promise<Set<string>> {
+    if (!all && context.peer.allows("consume", "*")) return new Set();
+    const names = await this.host.topicIds.namesOf([...partitions.keys()]);
+    const denied = [...names].filter(([, topic]) => all || !mayConsume(context, [topic]));
+    return new Set(
+      denied.flatMap(([id]) => [...partitions.get(id) ?? []].map((index) => partKey(id, index))),
+    );
+  }
+
   /** Says what became of messages; gives a code for each partition that was named with some. */
   private async finish(
     session: ShareSession,
@@ -200,6 +230,7 @@ class Sharing {
     const results = takeLapsed(session, nowMs, "retry");
     const { codes, finished, renewed } = judge(session, request.topics, nowMs);
     results.push(...finished, ...session.unsent.splice(0));
+    await this.refuseForbidden(codes, context);
     const isOver = request.shareSessionEpoch === CLOSE;
     if (isOver) results.push(...takeLapsed(session, Infinity, "release"));
     if (results.length + renewed.length === 0 && !isOver) return codes;
@@ -221,6 +252,17 @@ class Sharing {
       for (const key of codes.keys()) codes.set(key, kafkaErrorOf(thrown));
     }
     return codes;
+  }
+
+  /** The coordinator ignores acknowledgements for topics that the client may not consume. */
+  private async refuseForbidden(codes: Map<string, number>, context: RequestContext) {
+    if (codes.size === 0 || context.peer.allows("consume", "*")) return;
+    const names = await this.host.topicIds.namesOf([...new Set([...codes.keys()].map(topicIdIn))]);
+    for (const key of codes.keys()) {
+      const topic = names.get(topicIdIn(key));
+      if (topic === undefined || mayConsume(context, [topic])) continue;
+      codes.set(key, kafkaError.topicAuthorizationFailed);
+    }
   }
 
   /** New messages by partition. */
@@ -308,7 +350,7 @@ class Sharing {
       settings: isFirst ? await firstSettings(this.host, group) : UNCHANGED_SETTINGS,
     };
     const bounds = { deadlineMs: REQUEST_MS + work.maxWaitMs, signal: context.peer.signal };
-    const homes = homesOf(this.host);
+    const homes = homesFor(this.host, context.peer);
     const answer = await askHome(homes, homeOf(group), workMethod, request, bounds, topics);
     session.leaseMs = answer.leaseMs;
     return answer;

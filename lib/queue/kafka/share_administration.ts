@@ -14,7 +14,7 @@ import { shownGroupName, storedGroupName } from "../protocol/group_names.ts";
 import type { RequestOf, resetWorkMethod } from "../protocol/mod.ts";
 import type { Handler, Handlers, RequestContext } from "./dispatcher.ts";
 import { kafkaError, kafkaErrorOf, KafkaRefusal } from "./error_codes.ts";
-import { type GroupsHost, mayConsume } from "./groups/host.ts";
+import { type GroupsHost, homesFor, mayConsume } from "./groups/host.ts";
 import { listedBy, passes } from "./groups/mod.ts";
 import { NO_EPOCH } from "./leader_epochs.ts";
 import type { KafkaRequest, KafkaResponse } from "./messages/mod.ts";
@@ -46,7 +46,10 @@ export function withShareGroups(host: GroupsHost, handlers: Handlers): Handlers 
     ListGroups: async (request, context) => {
       const others = await list!(request, context);
       if (others === null) return null;
-      return { ...others, groups: [...others.groups, ...await shareGroups(host, request)] };
+      return {
+        ...others,
+        groups: [...others.groups, ...await shareGroups(host, request, context)],
+      };
     },
     DeleteGroups: async ({ groupsNames }, context) => {
       const codes = await Promise.all(groupsNames.map((name) => deleteGroup(host, name, context)));
@@ -65,10 +68,11 @@ export function withShareGroups(host: GroupsHost, handlers: Handlers): Handlers 
 async function shareGroups(
   host: GroupsHost,
   { statesFilter, typesFilter }: KafkaRequest<"ListGroups">,
+  { peer }: RequestContext,
 ): Promise<KafkaResponse<"ListGroups">["groups"]> {
   if (!passes(typesFilter, "share")) return [];
   const { self, alive } = await host.nodes();
-  return (await workGroups(host.queue))
+  return (await workGroups(homesFor(host, peer)))
     .filter(({ group }) => listedBy(group, alive)?.nodeId === self.nodeId)
     .map(({ group, workers }) => ({
       groupId: shownGroupName(group),
@@ -202,7 +206,7 @@ async function reset(
     const message = `Cannot reset group ${groupId}: ${place.topic} has no such partition`;
     throw new KafkaRefusal(kafkaError.unknownTopicOrPartition, message);
   }));
-  await resetWork(host.queue, storedGroupName(groupId)!, places);
+  await resetWork(homesFor(host, context.peer), storedGroupName(groupId)!, places);
 }
 
 /** The code of a deletion; null: it is no share group. */
@@ -214,7 +218,7 @@ async function deleteGroup(
   try {
     const { workers } = await present(host, groupId, context);
     if (workers.length > 0) return kafkaError.nonEmptyGroup;
-    await deleteWork(host.queue, storedGroupName(groupId)!);
+    await deleteWork(homesFor(host, context.peer), storedGroupName(groupId)!);
     return kafkaError.none;
   } catch (thrown) {
     const code = kafkaErrorOf(thrown);
@@ -228,11 +232,12 @@ async function present(
   groupId: string,
   context: RequestContext,
 ): Promise<DescribedWork> {
-  const found = await describeWork(host.queue, requireName(groupId));
+  const found = await describeWork(homesFor(host, context.peer), requireName(groupId));
   if (found === null) {
     const message = `Cannot find share group ${groupId}: there is none of that name`;
     throw new KafkaRefusal(kafkaError.groupIdNotFound, message);
   }
+  // A coordinator of an earlier release has not checked this.
   if (!mayConsume(context, found.lanes.map(({ topic }) => topic))) throw noRight(groupId);
   return found;
 }

@@ -15,7 +15,9 @@ import { homesOf, REQUEST_MS } from "./groups/host.ts";
 import type { KafkaHost } from "./host.ts";
 import { SettingType } from "./topic_settings.ts";
 
-type Reach = Pick<KafkaHost, "queue">;
+interface Reach {
+  readonly queue: Pick<KafkaHost["queue"], "partitionRequest">;
+}
 
 interface ShareSetting {
   readonly type: number;

@@ -39,6 +39,11 @@ export class Gate {
   /** Asks for the right to administer the cluster. */
   readonly cluster: Check<unknown> = (_, call) => this.require(call, "admin", CLUSTER);
 
+  /** Checks a permission without an entry in the audit log, for answers that are filtered. */
+  allows(call: Call, right: Right, topic: string): boolean {
+    return this.options.access.allows(call.principal, right, topic);
+  }
+
   /** Throws `not_authorized`, `unauthorized` or `unavailable`; see `Access.authorize`. */
   require(call: Call, right: Right, topic: string): void {
     try {

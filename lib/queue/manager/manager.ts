@@ -111,6 +111,7 @@ export class Manager {
     this.groups = new GroupCoordinator({
       ...ofGroups,
       requireConsume: (call, topic) => gate.require(call, "consume", topic),
+      mayConsume: (call, topic) => gate.allows(call, "consume", topic),
       costly,
       groupRetentionMs: () => groupRetentionMs,
       kafkaMembers: this.kafkaGroups.liveness,

@@ -28,6 +28,8 @@ import {
 } from "../protocol/mod.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import { CLUSTER } from "../access/access.ts";
+import { describedTopics, topicsOrAny, visibleDescription } from "../access/group_visibility.ts";
+import { requireLogin } from "../protocol/calls.ts";
 import { type GroupContext, longestWaitMs } from "./context.ts";
 import { DIVIDED_AT_ONCE, portionsOf } from "./portions.ts";
 import {
@@ -65,6 +67,7 @@ import {
 export interface GroupCoordinatorOptions extends GroupContext {
   /** Throws where the caller may not consume a topic. */
   readonly requireConsume: (call: Call, topic: string) => void;
+  readonly mayConsume: (call: Call, topic: string) => boolean;
   readonly costly: CostlyAnswers;
   /** Time after a group's last member left when the group is deleted; 0: never. */
   readonly groupRetentionMs: () => number;
@@ -194,7 +197,9 @@ export class GroupCoordinator {
     const topics = this.membersOf(group)
       .filter((one) => one.id === member || (instance !== null && one.instance === instance))
       .flatMap((one) => one.topics);
-    for (const topic of [...wanted, ...topics]) this.options.requireConsume(call, topic);
+    for (const topic of topicsOrAny([...wanted, ...topics])) {
+      this.options.requireConsume(call, topic);
+    }
   }
 
   private async join(request: JoinGroupRequest, call: Call): Promise<GroupGeneration> {
@@ -217,9 +222,11 @@ export class GroupCoordinator {
   private async admit(request: JoinGroupRequest, call: Call): Promise<GroupGeneration> {
     const { group, member } = request;
     await this.requireRights(request, call, request.topics);
-    // A newcomer without topics would still hold up the others.
+    // A newcomer without topics would still hold up the others, and block a reset of the offsets.
     if (request.topics.length === 0 && !this.isMember(group, member)) {
-      const topics = new Set(this.membersOf(group).flatMap(({ topics }) => topics));
+      const consumed = this.options.machine.state.groups.get(group)?.topics ?? [];
+      const subscribed = this.membersOf(group).flatMap(({ topics }) => topics);
+      const topics = new Set([...consumed, ...subscribed]);
       for (const topic of topics) this.options.requireConsume(call, topic);
     }
     this.requireRoom(request);
@@ -342,6 +349,10 @@ export class GroupCoordinator {
     // A deposed leader must not answer from its old state.
     await leadership.barrier(call);
     leadership.require("answer heartbeat");
+    if (waitMs > 0) {
+      requireLogin(call);
+      await this.requireRights(beat, call);
+    }
     return assignmentView(machine.state, this.requireMember(beat), member);
   }
 
@@ -368,7 +379,7 @@ export class GroupCoordinator {
     await leadership.barrier(call);
     await costly.turn(call);
     const group = requireGroup(machine.state, "describe", groupName);
-    return descriptionView(machine.state, group, (member) => {
+    const description = descriptionView(machine.state, group, (member) => {
       const heardMs = this.liveness.lastHeardMs(groupName, member) ??
         kafkaMembers.lastHeardMs(groupName, member);
       const silentMs = clock.monotonicMs() - (heardMs ?? 0);
@@ -377,6 +388,11 @@ export class GroupCoordinator {
         host: this.liveness.hostOf(groupName, member),
       };
     });
+    const { mayConsume, requireConsume } = this.options;
+    const visible = visibleDescription(description, (topic) => mayConsume(call, topic));
+    if (visible !== null) return visible;
+    for (const topic of describedTopics(description)) requireConsume(call, topic);
+    return description;
   }
 
   private membersOf(group: string): ConsumerGroup["members"] {

@@ -1,5 +1,6 @@
 /** PURE. Both ends of a typed method: the caller's, and the server's. */
 
+import { TrilogError } from "../../base/errors.ts";
 import { HIGHEST_LEVEL, type Levelled, levelOf, notYet } from "../../base/levels.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { firstForm } from "./first_forms.ts";
@@ -64,6 +65,19 @@ function levelOfCaller(call: unknown): number | undefined {
   return caller && levelOf(caller);
 }
 
+/** Whether the caller's user was removed, or got another password, since the call began. */
+export function hasLoginEnded(call: unknown): boolean {
+  return (call as { readonly login?: { readonly isValid: boolean } } | undefined)?.login
+    ?.isValid === false;
+}
+
+/** Throws if {@link hasLoginEnded}. The client's retry has to log in, which decides the outcome. */
+export function requireLogin(call: unknown): void {
+  if (!hasLoginEnded(call)) return;
+  const message = "Cannot answer request: the user has changed, so the client has to log in again";
+  throw new TrilogError("unavailable", message);
+}
+
 /**
  * Serves one method, and answers in the caller's own form. A method that answers at once costs no
  * promise.
@@ -82,7 +96,12 @@ export function serve<Request, Answer, Call>(
       const packed = method.answer.encode(value, levelOfCaller(call));
       return first.answer === undefined ? packed : first.answer(packed);
     };
-    return answer instanceof Promise ? answer.then(encode) : encode(answer);
+    if (!(answer instanceof Promise)) return encode(answer);
+    return answer.then((value) => {
+      // A read may have waited for long. A change is answered, because it was made.
+      if (method.isRead) requireLogin(call);
+      return encode(value);
+    });
   };
   rpc.handle(method.name, handler, reach);
 }

@@ -1,5 +1,6 @@
 /** The dashboard of a manager: its files, one stream of news, and what single views ask for. */
 
+import { delegatedPartitions } from "../../queue/access/delegation.ts";
 import type { Client } from "../../queue/client/client.ts";
 import { groupPositions } from "../../queue/client/group_offsets.ts";
 import type { Route } from "../../queue/http/exchange.ts";
@@ -63,9 +64,9 @@ function topicRoute(client: Client): Route {
 }
 
 function groupRoute({ client, clock }: FeedOptions): Route {
-  return viewRoute("group", async ({ parameters, leftMs }) => {
+  return viewRoute("group", async ({ parameters, managers, leftMs }) => {
     const request = { group: parameters.text("group") };
-    const description = await client.managers.request(describeGroupMethod, request, leftMs());
+    const description = await managers.request(describeGroupMethod, request, leftMs());
     const positions = await groupPositions(client, description);
     return {
       generation: description.group.generation,
@@ -86,11 +87,11 @@ function groupRoute({ client, clock }: FeedOptions): Route {
 
 /** A work group as the dashboard shows it: its workers, and the state of its jobs by partition. */
 function workRoute({ client, clock }: FeedOptions): Route {
-  return viewRoute("work", async ({ parameters, mayReadLog }) => {
+  return viewRoute("work", async ({ parameters, principal, from, mayReadLog }) => {
     const group = parameters.text("group");
-    const work = await describeWork(client, group);
+    const work = await describeWork(delegatedPartitions(client, principal, from), group);
     if (work === null) throw noSuchWork(group);
-    // The homes have answered this server, which may see all.
+    // A coordinator of an earlier release has not checked this.
     const hidden = work.lanes.find(({ topic }) => !mayReadLog(topic));
     if (hidden !== undefined) {
       const state = `you have no right consume for ${hidden.topic}`;

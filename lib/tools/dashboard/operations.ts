@@ -56,7 +56,9 @@ interface Asked extends Pick<Exchange, "managers" | "parameters" | "leftMs"> {
 }
 
 /** By their names in requests. */
-const OPERATIONS: Readonly<Record<string, (asked: Asked) => Operation | Promise<Operation>>> = {
+export const OPERATIONS: Readonly<
+  Record<string, (asked: Asked) => Operation | Promise<Operation>>
+> = {
   async drain(asked) {
     const broker = asked.parameters.text("broker");
     return {

@@ -9,9 +9,10 @@ Deno.test("a stream gives a topic's messages, and goes on behind the last event 
   await world.createTopic("t", 1);
   const partition = world.partition("t", 0);
   partition.produce("a", "b");
+  const groupId = "p/1/0";
   const queue = {
     ...world.access(new FakeProcess(world.clock)),
-    topic: () => Promise.resolve({ partitions: [{ partition: 0 }] }),
+    topic: () => Promise.resolve({ name: "t", partitions: [{ partition: 0, groupId }] }),
   } as unknown as Queue;
   const open = async (query: string, lastId?: string) => {
     const exchange = {
@@ -29,7 +30,10 @@ Deno.test("a stream gives a topic's messages, and goes on behind the last event 
   const messages = first.split("\n").filter((line) => line.startsWith("data: "))
     .map((line) => JSON.parse(line.slice(6)))
     .map(({ partition, offset, message }) => [partition, offset, message]);
-  assertEquals([messages, /^id: (.*)$/m.exec(first)![1]], [[[0, 0, "a"], [0, 1, "b"]], "0:2"]);
+  assertEquals([messages, /^id: (.*)$/m.exec(first)![1]], [
+    [[0, 0, "a"], [0, 1, "b"]],
+    `0:2;${groupId}`,
+  ]);
   partition.produce("c");
   assertEquals((await next()).includes('"message":"c"'), true);
   const again = await open("topic=t", "0:1");

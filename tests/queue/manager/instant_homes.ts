@@ -89,6 +89,7 @@ export class InstantHomes implements HomesAccess {
       },
       managers: this.managers,
       requireConsume: () => {},
+      mayConsume: () => true,
     });
     this.homes.set(number, home);
     return home;

@@ -8,6 +8,7 @@ import { toTrilogError } from "../../../base/errors.ts";
 import { THIRD_LEVEL } from "../../../base/levels.ts";
 import { isValidName } from "../../../base/limits.ts";
 import { RecentMap } from "../../../base/lru.ts";
+import { visibleDescription } from "../../access/group_visibility.ts";
 import {
   type AssignedPartition,
   type AssignmentStrategy,
@@ -305,20 +306,22 @@ function codeOf(
 
 /** For groups whose members divide partitions among themselves, clients ask DescribeGroups. */
 export function consumerGroupDescribeHandler(host: GroupsHost): Handler<"ConsumerGroupDescribe"> {
-  const describe = async (groupId: string): Promise<Described> => {
+  const describe = async (groupId: string, context: RequestContext): Promise<Described> => {
     const group = storedGroupName(groupId);
     if (group === null) return undescribed(groupId, kafkaError.invalidGroupId);
     try {
       const found = await host.groups.request(describeGroupMethod, { group }, REQUEST_MS);
+      const visible = visibleDescription(found, (topic) => mayConsume(context, [topic]));
+      if (visible === null) return undescribed(groupId, kafkaError.groupAuthorizationFailed);
       const isOther = found.members.length === 0 || found.group.strategy === "kafka";
       if (isOther) return undescribed(groupId, kafkaError.groupIdNotFound);
-      return await describedGroup(host, groupId, found);
+      return await describedGroup(host, groupId, visible);
     } catch (thrown) {
       return undescribed(groupId, codeOf(thrown, kafkaError.groupIdNotFound));
     }
   };
-  return async ({ groupIds }) => ({
-    groups: await forParts(host.clock, [...new Set(groupIds)], describe),
+  return async ({ groupIds }, context) => ({
+    groups: await forParts(host.clock, [...new Set(groupIds)], (id) => describe(id, context)),
   });
 }
 type Described = KafkaResponse<"ConsumerGroupDescribe">["groups"][number];

@@ -1,7 +1,7 @@
 /** What the handlers of groups and transactions need of their broker, and what they share. */
 
 import type { ClientOrigin } from "../../../consensus/net/client_origin.ts";
-import { askerOf } from "../../access/delegation.ts";
+import { askerOf, delegatedPartitions } from "../../access/delegation.ts";
 import type { PartitionRequest } from "../../client/access.ts";
 import { askHome, type HomesAccess, isWithoutHomes } from "../../client/homes.ts";
 import {
@@ -41,6 +41,14 @@ export interface GroupsHost
 /** The way to the homes of groups. */
 export function homesOf({ queue, managers }: Pick<GroupsHost, "queue" | "managers">): HomesAccess {
   return { partitionRequest: (...given) => queue.partitionRequest(...given), managers };
+}
+
+/** The way to the homes of groups for a client's own request: they check the client's permissions. */
+export function homesFor(
+  { queue, managers }: Pick<GroupsHost, "queue" | "managers">,
+  { login, host }: KafkaPeer,
+): HomesAccess {
+  return { ...delegatedPartitions(queue, login.principal!, host), managers };
 }
 
 /** Time for a request to managers or brokers before the client is to ask again, in milliseconds. */

@@ -13,8 +13,9 @@ import {
   type Method,
   syncKafkaGroupMethod,
 } from "../../protocol/mod.ts";
+import { topicsOrAny } from "../../access/group_visibility.ts";
 import { subscribedTopics } from "../../protocol/kafka_assignment.ts";
-import type { Handler, RequestContext } from "../dispatcher.ts";
+import { type Handler, type RequestContext, requireLogin } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
 import type { MembersHost, NamedMember } from "./rights.ts";
@@ -74,10 +75,8 @@ export function joinGroupHandler(host: MembersHost): Handler<"JoinGroup"> {
     const topics = request.protocols.flatMap(({ metadata }) =>
       subscribedTopics(request.protocolType, metadata)
     );
-    if (!mayConsume(context, topics)) return refuse(kafkaError.groupAuthorizationFailed);
-    // A member without topics would still hold up the others, and may have to divide theirs.
-    const spokenFor = [{ id: request.memberId, instance: groupInstanceId }];
-    const refusal = await rights.refusal(context, groupId, topics.length > 0 ? spokenFor : "all");
+    const named = { id: request.memberId, instance: groupInstanceId };
+    const refusal = await rights.joinRefusal(context, groupId, named, topics);
     if (refusal !== kafkaError.none) return refuse(refusal);
     const hasNone = request.memberId === "";
     const member = hasNone ? newMemberId(clientId, host.newRequestId()) : request.memberId;
@@ -106,6 +105,11 @@ export function joinGroupHandler(host: MembersHost): Handler<"JoinGroup"> {
     }
     if (answer.refusal !== "none") return refuse(codeOf(answer.refusal));
     issued.delete(member);
+    // The join may have waited for minutes.
+    requireLogin(peer);
+    if (!mayConsume(context, topicsOrAny(topics))) {
+      return refuse(kafkaError.groupAuthorizationFailed);
+    }
     rights.speaksFor(peer, groupId, { id: member, instance: groupInstanceId });
     return {
       errorCode: kafkaError.none,

@@ -19,7 +19,7 @@ import {
 import { consumerGroupDescribeHandler, ConsumerMembers } from "./consumers.ts";
 import { offsetFetchHandler } from "./fetched_offsets.ts";
 import { heartbeat, joinGroupHandler, leaveGroupHandler, syncGroupHandler } from "./members.ts";
-import { MemberRights } from "./rights.ts";
+import { MemberRights, visibleView } from "./rights.ts";
 import { offsetCommitHandler, offsetDeleteHandler } from "./offsets.ts";
 import { transactionalOffsetsHandler } from "./transactional_offsets.ts";
 
@@ -98,7 +98,7 @@ const STATES: Readonly<Record<KafkaGroupView["state"], string>> = {
 const MISSING_FROM = 6;
 
 function describeGroupsHandler(host: GroupsHost): Handler<"DescribeGroups"> {
-  return async ({ groups: named }, { version }) => {
+  return async ({ groups: named }, context) => {
     // What its members say may take a quarter of a megabyte, so each group is described once.
     const groups = [...new Set(named)];
     const isPossible = groups.length <= limits.groups;
@@ -106,11 +106,15 @@ function describeGroupsHandler(host: GroupsHost): Handler<"DescribeGroups"> {
     const answer = isPossible ? await askCoordinator(host, kafkaGroupsMethod, stored) : null;
     return {
       groups: groups.map((groupId, at) => {
-        const view = answer?.groups[at];
-        const isMissing = version >= MISSING_FROM && view?.state === "dead";
+        const found = answer?.groups[at];
+        const view = (found && visibleView(context, found)) ?? undefined;
+        const failure = found === undefined
+          ? kafkaError.coordinatorNotAvailable
+          : kafkaError.groupAuthorizationFailed;
+        const isMissing = context.version >= MISSING_FROM && view?.state === "dead";
         const errorCode = isMissing ? kafkaError.groupIdNotFound : kafkaError.none;
         return {
-          errorCode: view === undefined ? kafkaError.coordinatorNotAvailable : errorCode,
+          errorCode: view === undefined ? failure : errorCode,
           errorMessage: isMissing ? "There is no such group." : null,
           groupId,
           groupState: view === undefined ? "" : STATES[view.state],

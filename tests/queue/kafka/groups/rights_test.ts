@@ -1,4 +1,5 @@
 import { assertEquals } from "@std/assert";
+import { ANY_TOPIC } from "../../../../lib/queue/access/access.ts";
 import type { KafkaPeer, RequestContext } from "../../../../lib/queue/kafka/dispatcher.ts";
 import type { GroupsHost } from "../../../../lib/queue/kafka/groups/host.ts";
 import { MemberRights, type NamedMember } from "../../../../lib/queue/kafka/groups/rights.ts";
@@ -28,7 +29,8 @@ Deno.test("attack: a client that speaks for one member speaks for others by thei
   };
   const groups = { request: () => Promise.resolve({ groups: [view] }) };
   const rights = new MemberRights({ groups } as unknown as GroupsHost);
-  const peer = { allows: (_: string, topic: string) => topic === "u" } as unknown as KafkaPeer;
+  const allows = (_: string, topic: string) => topic === "u" || topic === ANY_TOPIC;
+  const peer = { allows } as unknown as KafkaPeer;
   const context = { peer } as RequestContext;
   const refusal = (id: string, instance: string | null) =>
     rights.refusal(context, "g", [{ id, instance }]);

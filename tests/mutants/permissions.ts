@@ -1,0 +1,69 @@
+/** Mutants of the permission checks, and of the streams of the HTTP API. */
+
+import type { Mutant } from "./mutant.ts";
+
+const TABLE = "tests/queue/access/permissions_test.ts";
+const GROUPS = "tests/queue/access/group_permissions_test.ts";
+const WAITING = "tests/queue/access/waiting_requests_test.ts";
+const OWNERS = "tests/queue/access/transaction_owners_test.ts";
+const STREAM = "tests/queue/http/stream_reconnect_test.ts";
+
+export const permissionMutants: readonly Mutant[] = [
+  {
+    name: "gateway-acts-as-server",
+    file: "lib/queue/access/delegation.ts",
+    find: "return await send(enveloped(method, asker));",
+    put: "return await send(method);",
+    breaks:
+      "A user writes into another group's dead-letter topic over HTTP or as a share consumer.",
+    killers: [GROUPS],
+  },
+  {
+    name: "stranger-adds-topic",
+    file: "lib/queue/broker/work_permissions.ts",
+    find: "this.requireConsume(present);",
+    put: "",
+    breaks: "A user adds its own topic to a work group, and the group's owner is locked out.",
+    killers: [GROUPS],
+  },
+  {
+    name: "no-topics-need-no-grant",
+    file: "lib/queue/access/group_visibility.ts",
+    find: "topics.length > 0 ? topics : [ANY_TOPIC]",
+    put: "topics",
+    breaks: "A user without any grant occupies the name of a group.",
+    killers: [TABLE],
+  },
+  {
+    name: "stream-outlives-grant",
+    file: "lib/queue/http/router.ts",
+    find: "whileAuthorized(reauthorize, given.parts)",
+    put: "whileAuthorized(() => {}, given.parts)",
+    breaks: "A revoked user keeps reading an open stream.",
+    killers: [WAITING],
+  },
+  {
+    name: "waiting-worker-outlives-grant",
+    file: "lib/queue/broker/homes.ts",
+    find: "call.signal.aborted || isRevoked()",
+    put: "call.signal.aborted",
+    breaks: "A worker that waits gets a job that was produced after its grant was revoked.",
+    killers: [WAITING],
+  },
+  {
+    name: "namesake-inherits-transaction",
+    file: "lib/queue/broker/transaction_owners.ts",
+    find: "owner === user.name || owner === labelOf(user)",
+    put: 'owner.split(":")[0] === user.name',
+    breaks: "A new user commits the open transaction of a removed user of the same name.",
+    killers: [OWNERS],
+  },
+  {
+    name: "stream-begins-without-id",
+    file: "lib/queue/http/streaming.ts",
+    find: "${idField(cursor)}`, parts",
+    put: "\\n`, parts",
+    breaks: "A stream that reconnects before its first event loses messages.",
+    killers: [STREAM],
+  },
+];

@@ -1,0 +1,105 @@
+/**
+ * Runs every row of the table of permissions (`table/`) without a login, without a grant, with all
+ * the wrong grants, with the right grant, and after a revoke on the same connection.
+ */
+
+import { assert, assertEquals } from "@std/assert";
+import { apis } from "../../../lib/queue/kafka/messages/mod.ts";
+import { rights } from "../../../lib/queue/protocol/mod.ts";
+import { fileRoutes } from "../../../lib/tools/dashboard/files.ts";
+import { OPERATIONS } from "../../../lib/tools/dashboard/operations.ts";
+import { METADATA_GROUP } from "../../../lib/tools/sim/deployment/machine.ts";
+import { readReadmeTable } from "../../readme_table.ts";
+import { type GrantText, SecuredCluster, UserSession } from "./secured_cluster.ts";
+import { DASHBOARD_FILES, dashboardOperation } from "./table/http.ts";
+import { documentedRows, PAGE, type Protocol, PROTOCOLS, TABLE, WRITE_PAGE } from "./table/mod.ts";
+import { grantIn, type Row } from "./table/row.ts";
+
+/** The names of all operations, from the registries by which a running server dispatches. */
+function servedOperations({ time, broker, api }: SecuredCluster, protocol: Protocol): string[] {
+  if (protocol === "kafka") return Object.keys(apis);
+  if (protocol === "native") {
+    const manager = time.deployment.brokers[0].serverOf(METADATA_GROUP)!;
+    return [manager, broker.process].flatMap(({ rpc }) => [...rpc["methods"].keys()]);
+  }
+  const files = new Set(fileRoutes().map(({ path }) => path));
+  const routes = [...api["api"]["routes"].values()].flatMap((methods) => [...methods.values()]);
+  return [
+    ...routes.map(({ method, path }) => files.has(path) ? DASHBOARD_FILES : `${method} ${path}`),
+    ...Object.keys(OPERATIONS).map(dashboardOperation),
+  ];
+}
+
+function requireComplete(cluster: SecuredCluster, protocol: Protocol): void {
+  const served = new Set(servedOperations(cluster, protocol));
+  const listed = new Set(TABLE[protocol].map(({ name }) => name));
+  const [missing, unknown] = [[...served.difference(listed)], [...listed.difference(served)]];
+  const file = `tests/queue/access/table/${protocol}.ts`;
+  assert(
+    missing.length === 0,
+    `The table of permissions has no row for ${missing.join(", ")}. Add a row to ${file} with ` +
+      `the permission and a request, such as row("admin *", someMethod, { field: 1 }); a method ` +
+      `for servers only needs just its name in internalRows. Then run: ${WRITE_PAGE}`,
+  );
+  assertEquals(unknown, [], `${file} has rows for operations that no server has`);
+}
+
+/** As much as a user can have without the needed grant. */
+function wrongGrants({ needs, alternative }: Row): GrantText[] {
+  const { right, topic } = grantIn(needs)!;
+  const weaker = rights.filter((one) => one !== right && one !== "admin" && one !== alternative);
+  const elsewhere: GrantText[] = topic === "any"
+    ? []
+    : topic === "*"
+    ? ["admin orders", "admin other", "admin dead"]
+    : ["admin other", `admin ${topic}-*`];
+  return [...weaker.map((one) => `${one} *` as const), ...elsewhere];
+}
+
+/** The ways in which the server departs from a row. */
+async function violationsOf(cluster: SecuredCluster, row: Row): Promise<string[]> {
+  const violations: string[] = [];
+  const userWith = (...grants: GrantText[]) =>
+    cluster.once(`user with ${grants}`, () => cluster.addUser(cluster.newName(), ...grants));
+  const expect = async (who: string, user: UserSession, isDenied: boolean, text = "") => {
+    const outcome = await row.run(user);
+    if (outcome.isDenied === isDenied && outcome.answer.includes(text)) return;
+    const wanted = `${isDenied ? "denied" : "allowed"} ${text}`.trimEnd();
+    violations.push(`${row.name} (${row.note}), ${who}: expected ${wanted}, got ${outcome.answer}`);
+  };
+  const { needs, denial } = row;
+  await expect("no login", new UserSession(cluster, ""), needs !== "nothing");
+  await expect("no grant", await userWith(), needs !== "nothing" && needs !== "login", denial);
+  if (needs === "server") await expect("an administrator", cluster.root, true);
+  const needed = grantIn(needs);
+  if (needed === null) return violations;
+  await expect("wrong grants", await userWith(...wrongGrants(row)), true);
+  const { right, topic } = needed;
+  if (row.alternative !== null) {
+    await expect("the other grant", await userWith(`${row.alternative} ${topic}`), false);
+  }
+  const grant = `${right} ${topic === "any" ? "dead" : topic}` as const;
+  const user = await userWith(grant);
+  await expect("the right grant", user, false);
+  await cluster.setGrant(user, grant, false);
+  await expect("after a revoke", user, true);
+  await cluster.setGrant(user, grant, true);
+  return violations;
+}
+
+for (const protocol of PROTOCOLS) {
+  Deno.test(`permissions: every ${protocol} operation is in the table and needs what that says`, () =>
+    SecuredCluster.run(async (cluster) => {
+      requireComplete(cluster, protocol);
+      const violations: string[] = [];
+      for (const row of TABLE[protocol]) violations.push(...await violationsOf(cluster, row));
+      assertEquals(violations, []);
+    }));
+}
+
+Deno.test("permissions: docs/permissions.md shows the table", () => {
+  for (const protocol of PROTOCOLS) {
+    const outdated = `The page is outdated. Run: ${WRITE_PAGE}`;
+    assertEquals(readReadmeTable(protocol, PAGE), documentedRows(protocol), outdated);
+  }
+});

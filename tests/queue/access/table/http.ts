@@ -1,0 +1,124 @@
+/** The rows of HTTP: every route of the API and of the dashboard, and each operation of the dashboard. */
+
+import type { HttpParameters, UserSession } from "../secured_cluster.ts";
+import * as objects from "./objects.ts";
+import { type Given, type Needs, requestOf, type Row, rowFor, type RowOptions } from "./row.ts";
+
+const { topic } = objects;
+
+/** A row for a route. In its path, `{topic}` is `orders` and `{group}` is `mail`. */
+function row(
+  needs: Needs,
+  route: string,
+  given: Given<HttpParameters> = {},
+  options: RowOptions<string> = {},
+): Row {
+  return {
+    ...rowFor(route, needs, options),
+    async run(user) {
+      const parameters = await requestOf(given, user);
+      const filled = route.replace("{topic}", topic).replace("{group}", "mail");
+      const { status, body } = await user.http(filled, parameters);
+      const isDenied = status === 401 || status === 403 || options.shows?.(body) === false;
+      return { isDenied, answer: `${status} ${body.slice(0, 300)}` };
+    },
+  };
+}
+
+const CLUSTER = "admin *";
+const CONSUME = "consume orders";
+const PRODUCE = "produce orders";
+const broker = "s1";
+const job = { job: "w.1.0.1" };
+
+/** The name in the table for all files of the dashboard. */
+export const DASHBOARD_FILES = "GET /dashboard";
+
+/** The name in the table for one operation of the dashboard. */
+export function dashboardOperation(operation: string): string {
+  return `POST /dashboard/operation?operation=${operation}`;
+}
+
+function operationRow(needs: Needs, operation: string, parameters: HttpParameters = {}): Row {
+  const name = dashboardOperation(operation);
+  return { ...row(needs, "POST /dashboard/operation", { operation, ...parameters }), name };
+}
+
+const producerId = async (user: UserSession) => ({
+  producer_id: await objects.registration(user, "producer"),
+});
+const consumerId = async (user: UserSession) => ({
+  consumer_id: await objects.registration(user, "consumer"),
+});
+const consumer = async (user: UserSession) => ({ topic, ...await consumerId(user) });
+
+const apiRows: readonly Row[] = [
+  row("nothing", "GET /health"),
+  row("nothing", "GET /health/live"),
+  row("nothing", "GET /health/ready"),
+  row("login", "GET /"),
+  row("login", "POST /session"),
+  row("login", "GET /topics"),
+  row("login", "GET /brokers"),
+  row("login", "GET /managers"),
+  row("login", "GET /metrics"),
+  row("admin fresh", "POST /topics", async (user) => ({ name: await objects.missingTopic(user) })),
+  row("admin scratch", "DELETE /topics", async (user) => ({
+    name: await objects.scratchTopic(user),
+  })),
+  row(PRODUCE, "POST /producer/register", { topic }, { note: "`admin` if it creates the topic" }),
+  row(PRODUCE, "POST /producer/produce", async (user) => {
+    return { topic, ...await producerId(user), message: "m" };
+  }),
+  row(PRODUCE, "DELETE /producer", producerId),
+  row(CONSUME, "POST /consumer/register", { topic }),
+  row(CONSUME, "POST /consumer/consume", consumer),
+  row(CONSUME, "GET /consumer/consume", consumer),
+  row(CONSUME, "GET /size", consumer),
+  row(CONSUME, "DELETE /consumer", consumerId),
+  row(CONSUME, "POST /topics/{topic}/groups/{group}/take"),
+  row(CONSUME, "POST /topics/{topic}/groups/{group}/renew", job),
+  row(CONSUME, "POST /topics/{topic}/groups/{group}/done", job),
+  row(CONSUME, "POST /topics/{topic}/groups/{group}/retry", job),
+  row(CONSUME, "POST /topics/{topic}/groups/{group}/release", job),
+  row(CONSUME, "POST /topics/{topic}/groups/{group}/reject", job),
+  row(CONSUME, "GET /topics/{topic}/stream"),
+  row(CLUSTER, "POST /brokers/drain", { broker }),
+  row(CLUSTER, "POST /brokers/remove", { broker }),
+];
+
+const dashboardRows: readonly Row[] = [
+  row("nothing", DASHBOARD_FILES, {}, { note: "also its scripts and styles" }),
+  row("login", "GET /dashboard/events"),
+  row("login", "GET /dashboard/topic", { topic }),
+  row(CLUSTER, "GET /dashboard/history", {}, {
+    note: "the audit log in it",
+    shows: (body) => JSON.parse(body).acts !== null,
+  }),
+  row(CLUSTER, "GET /dashboard/raft", async (user) => {
+    await objects.entryWithText(user);
+    return { subject: "managers", after: "" };
+  }, {
+    note: "the text of the managers' entries; `consume` for those of a partition",
+    shows: (body) => JSON.stringify(JSON.parse(body).nodes[0].entries).includes(topic),
+  }),
+  row(CONSUME, "GET /dashboard/group", async (user) => ({
+    group: (await objects.consumerGroup(user)).group,
+  }), { note: "one topic of the group; shows the members of the user's topics" }),
+  row(CONSUME, "GET /dashboard/work", async (user) => ({ group: await objects.workGroup(user) }), {
+    note: "all topics of the group",
+  }),
+  row(CONSUME, "GET /dashboard/messages", { topic, partition: 0 }),
+  row(CONSUME, "GET /dashboard/search", { topic, key: "k" }),
+  row("login", "POST /dashboard/operation", { operation: "rebalance", preview: "true" }, {
+    note: "a preview",
+  }),
+  operationRow(CLUSTER, "drain", { broker }),
+  operationRow(CLUSTER, "cancel_drain", { broker }),
+  operationRow(CLUSTER, "rebalance"),
+  operationRow(CLUSTER, "lead", { topic, partition: 0, broker }),
+  operationRow(CLUSTER, "move", { topic, partition: 0, to: broker }),
+  operationRow(CONSUME, "reset_group", { topic, group: "empty", to: "latest" }),
+];
+
+export const httpRows: readonly Row[] = [...apiRows, ...dashboardRows];

@@ -1,0 +1,46 @@
+/**
+ * The table of every operation of every protocol with the permission that it needs.
+ * `../permissions_test.ts` runs it, and docs/permissions.md shows it. This writes that page:
+ *
+ *     deno run -A --no-check tests/queue/access/table/mod.ts
+ */
+
+import { join } from "@std/path";
+import { markdownTable, writeReadmeTable } from "../../../readme_table.ts";
+import { httpRows } from "./http.ts";
+import { kafkaRows } from "./kafka.ts";
+import { nativeRows } from "./native.ts";
+import { grantIn, type Row } from "./row.ts";
+
+/** The rows by protocol. Each key is also the name of the file that has the rows. */
+export const TABLE = { native: nativeRows, http: httpRows, kafka: kafkaRows } as const;
+export type Protocol = keyof typeof TABLE;
+export const PROTOCOLS = Object.keys(TABLE) as Protocol[];
+
+export const PAGE = join(import.meta.dirname!, "../../../../docs/permissions.md");
+export const WRITE_PAGE = "deno run -A --no-check tests/queue/access/table/mod.ts";
+
+function permissionOf({ needs, alternative, isFiltered }: Row): string {
+  const grant = grantIn(needs);
+  if (grant === null) return needs === "server" ? "servers only" : needs;
+  const { right, topic } = grant;
+  const text = topic === "*"
+    ? `\`${right} '*'\``
+    : topic === "any"
+    ? `\`${right}\` for any topic`
+    : `\`${right}\`${alternative === null ? "" : ` or \`${alternative}\``}`;
+  return isFiltered ? `${text} (filtered)` : text;
+}
+
+/** The cells of a protocol's table in the docs. */
+export function documentedRows(protocol: Protocol): string[][] {
+  return TABLE[protocol].toSorted((left, right) => left.name.localeCompare(right.name, "en"))
+    .map((row) => [`\`${row.name}\``, permissionOf(row), row.note]);
+}
+
+if (import.meta.main) {
+  for (const protocol of PROTOCOLS) {
+    const table = markdownTable(["operation", "needs", "notes"], documentedRows(protocol));
+    await writeReadmeTable(protocol, table, PAGE);
+  }
+}

@@ -1,0 +1,383 @@
+/** The rows of trilog's own protocol: every method that a manager or a broker serves. */
+
+import * as t from "../../../../lib/base/codec.ts";
+import { errorFromWire, toTrilogError, type WireError } from "../../../../lib/base/errors.ts";
+import { raftViewMethod } from "../../../../lib/consensus/node/raft_view.ts";
+import { brokerDelegatedMethod } from "../../../../lib/queue/access/delegation.ts";
+import { releaseMethod } from "../../../../lib/queue/broker/rebuilding.ts";
+import { USUAL_SETTINGS } from "../../../../lib/queue/groups/work_rules.ts";
+import { changeManagersMethod } from "../../../../lib/queue/manager/change_managers.ts";
+import { levelMethod } from "../../../../lib/queue/manager/cluster_level.ts";
+import * as protocol from "../../../../lib/queue/protocol/mod.ts";
+import { MANAGERS_GROUP } from "../../../../lib/server/stored_commands.ts";
+import { joinRequest, type UserSession } from "../secured_cluster.ts";
+import * as objects from "./objects.ts";
+import { type Given, type Needs, requestOf, type Row, rowFor, type RowOptions } from "./row.ts";
+
+/** The fields that {@link row} fills in unless the request has them. */
+type Filled = "requestId" | "groupId" | "epoch" | "asker";
+type Fields<Request> = Request extends object ? Omit<Request, Filled> & Partial<Request> : Request;
+
+/**
+ * A row for a method. A request to a broker goes to the coordinator of its `group` or `id` if the
+ * method is a coordinator's, and otherwise to partition 0 of `orders`.
+ */
+function row<Request, Answer>(
+  needs: Needs,
+  method: protocol.Method<Request, Answer>,
+  given: Given<Fields<NoInfer<Request>>>,
+  options: RowOptions<Answer> = {},
+): Row {
+  return {
+    ...rowFor(method.name, needs, options),
+    async run(user) {
+      const request = completed(method.name, await requestOf(given, user), user) as Request;
+      try {
+        const answer = await user.ask(method, request);
+        return { isDenied: options.shows?.(answer) === false, answer: "an answer" };
+      } catch (thrown) {
+        const { code, message } = toTrilogError(thrown);
+        const isDenied = code === "not_authorized" || code === "unauthorized";
+        return { isDenied, answer: `${code}: ${message}` };
+      }
+    },
+  };
+}
+
+function completed(method: string, fields: unknown, { cluster }: UserSession): unknown {
+  if (fields === null) return null;
+  const { group, id } = fields as { readonly group?: string; readonly id?: string | null };
+  const isOfCoordinator = /^(groups|transactions)\./.test(method);
+  const partition = isOfCoordinator
+    ? cluster.coordinatorOf(group ?? id ?? "")
+    : cluster.partition();
+  // Only a server may name the caller, so this claim must have no effect.
+  const asker = { kind: "peer", user: "", from: "a server" };
+  return { requestId: cluster.newName(), ...partition, asker, ...fields as object };
+}
+
+/** A method that only servers may call. */
+function internal(name: string): Row {
+  return row("server", protocol.method(name, t.packed, t.packed), null);
+}
+
+const { topic } = objects;
+const CLUSTER = "admin *";
+const CONSUME = "consume orders";
+const ADMIN = "admin orders";
+const linearizable = { consistency: "linearizable" } as const;
+const settings = { retentionBytes: 0, retentionMs: 0 };
+const unchanged = { retentionBytes: null, retentionMs: null };
+const deadlineMs = 1_000;
+const OWN_TOPICS = "all topics of the group";
+
+const newTopic = async (user: UserSession) => {
+  return { name: await objects.missingTopic(user), partitions: 1, settings, options: [] };
+};
+const scratchTopic = async (user: UserSession) => {
+  return { name: await objects.scratchTopic(user), ...unchanged, partitions: null, options: [] };
+};
+const otherUser = ({ cluster }: UserSession) => {
+  return { user: "x", verifiers: cluster.verifiers("x"), grants: [] };
+};
+const consumer = async (user: UserSession) => {
+  return { kind: "consumer", id: await objects.registration(user, "consumer"), topic } as const;
+};
+
+const clusterRows: readonly Row[] = [
+  row("login", protocol.metadataMethod, { topics: null, ...linearizable }),
+  row("login", protocol.metadataUpdateMethod, { topics: [], knownVersion: 0, ...linearizable }),
+  row("login", protocol.clusterStatusMethod, linearizable),
+  row("login", protocol.topicOptionsMethod, linearizable),
+  row("login", protocol.historyMethod, { afterMs: 0 }),
+  row("login", protocol.whoamiMethod, linearizable),
+  row("login", protocol.metricsMethod, { asker: "a" }),
+  row("login", protocol.leadersMethod, { groups: [] }),
+  row("login", protocol.method("group.status", t.packed, t.packed), null),
+  row(CLUSTER, raftViewMethod, async (user) => {
+    await objects.entryWithText(user);
+    return { group: MANAGERS_GROUP, after: 0 };
+  }, {
+    note: "the text of the managers' entries; `consume` for those of a partition",
+    shows: (view) => view!.entries.some(({ text }) => text.includes(topic)),
+  }),
+  row("admin fresh", protocol.createTopicMethod, newTopic),
+  row("admin fresh", protocol.createConfiguredTopicMethod, newTopic),
+  row("admin scratch", protocol.alterTopicMethod, scratchTopic),
+  row("admin scratch", protocol.configureTopicMethod, scratchTopic),
+  row("admin scratch", protocol.deleteTopicMethod, scratchTopic),
+  row(CLUSTER, protocol.movePartitionMethod, { topic, partition: 0, brokers: ["s1"] }),
+  row(CLUSTER, protocol.drainBrokerMethod, { broker: "s1", draining: false }),
+  row(CLUSTER, protocol.removeBrokerMethod, { broker: "s2" }),
+  row(CLUSTER, protocol.recoverPartitionMethod, {
+    ...{ topic, partition: 0, epoch: 1 },
+    ...{ survivor: "s", endOffset: 0, quorums: [] },
+  }),
+  row(CLUSTER, protocol.rebalanceMethod, null),
+  row(CLUSTER, changeManagersMethod, {
+    ...{ action: "remove", name: "s2" } as const,
+    ...{ address: null, replaces: null, deadlineMs },
+  }),
+  row(CLUSTER, levelMethod, { raise: true, deadlineMs }),
+  row(CLUSTER, protocol.addUserMethod, otherUser),
+  row(CLUSTER, protocol.setPasswordMethod, otherUser, { note: "a login for one's own password" }),
+  row(CLUSTER, protocol.grantMethod, {
+    user: "x",
+    grant: { right: "admin", topics: "*" },
+    granted: true,
+  }),
+  row(CLUSTER, protocol.removeUserMethod, { user: "x" }),
+  row(CLUSTER, protocol.listUsersMethod, linearizable),
+  row(CLUSTER, protocol.auditMethod, linearizable),
+  row(CLUSTER, protocol.userDirectoryMethod, { knownVersion: 0, maxWaitMs: 0 }),
+  row(CONSUME, protocol.registerMethod, { topic, kind: "consumer", partition: null }, {
+    note: "a consumer",
+  }),
+  row("produce orders", protocol.registerMethod, { topic, kind: "producer", partition: null }, {
+    note: "a producer",
+  }),
+  row("admin fresh", protocol.registerMethod, async (user) => {
+    return { topic: await objects.missingTopic(user), kind: "producer", partition: null } as const;
+  }, { note: "a producer that creates its topic" }),
+  row(CONSUME, protocol.registrationMethod, consumer, { note: "`produce` for a producer" }),
+  row(CONSUME, protocol.forgetMethod, consumer, { note: "`produce` for a producer" }),
+  row(CONSUME, protocol.retireConsumerMethod, consumer),
+];
+
+/** The rows of a method that managers serve, and that coordinators serve inside `groups.request`. */
+function groupRows<Request extends { readonly group: string }, Answer>(
+  needs: Needs,
+  method: protocol.Method<Request, Answer>,
+  given: (user: UserSession) => Request | Promise<Request>,
+  note = "",
+): Row[] {
+  const enveloped = async (user: UserSession) => {
+    const inner = await given(user);
+    const request = method.request.encode(inner);
+    return {
+      ...user.cluster.coordinatorOf(inner.group),
+      method: method.name,
+      request,
+      maxWaitMs: 0,
+    };
+  };
+  const inside = [`with \`${method.name}\``, note].filter(Boolean).join(": ");
+  return [
+    row(needs, method, given as unknown as Given<Fields<Request>>, { note }),
+    row(needs, protocol.groupRequestMethod, enveloped, { note: inside }),
+  ];
+}
+
+const consumerGroupRows: readonly Row[] = [
+  row("login", protocol.listGroupsMethod, linearizable, { note: "names, topics and counts" }),
+  row(CONSUME, protocol.openHomesMethod, { topics: [topic] }),
+  ...groupRows(CONSUME, protocol.joinGroupMethod, ({ cluster }) => {
+    return joinRequest(cluster.newName(), "m", [topic]);
+  }),
+  ...groupRows(CONSUME, protocol.joinGroupMethod, async (user) => {
+    return joinRequest((await objects.consumerGroup(user)).group, "newcomer", []);
+  }, `without topics: ${OWN_TOPICS}`).map((one) => ({ ...one, denial: "has no right consume" })),
+  ...groupRows("consume any", protocol.joinGroupMethod, ({ cluster }) => {
+    return joinRequest(cluster.newName(), "m", []);
+  }, "a new group, without topics"),
+  ...groupRows(CONSUME, protocol.groupHeartbeatMethod, async (user) => {
+    const beat = { generation: 0, released: [], maxWaitMs: 0, instance: null };
+    return { ...await objects.consumerGroup(user), ...beat };
+  }, "the member's topics"),
+  ...groupRows(CONSUME, protocol.leaveGroupMethod, objects.consumerGroup, "the member's topics"),
+  ...groupRows(
+    CONSUME,
+    protocol.describeGroupMethod,
+    objects.consumerGroup,
+    "one topic of the group; shows the members of the user's topics",
+  ),
+  row(CONSUME, protocol.reserveGenerationMethod, { topic, group: "billing" }),
+  row(CONSUME, protocol.deleteGroupMethod, objects.consumerGroup, { note: OWN_TOPICS }),
+  row("server", protocol.groupRequestMethod, {
+    method: protocol.deleteGroupMethod.name,
+    request: null,
+    maxWaitMs: 0,
+  }, { note: "with a method that managers note in the audit log" }),
+];
+
+const lane = { topic, partition: 0, first: 0, finished: 0, lost: 0, jobs: [] };
+const workGroup = async (user: UserSession) => {
+  const group = await objects.workGroup(user);
+  return { group, topic, partition: 0, offset: 0, places: [], act: "drop" } as const;
+};
+const settingsOnly = async (user: UserSession) => ({
+  group: await objects.settingsOnlyGroup(user),
+});
+const worker = {
+  ...{ worker: "w", client: "test", places: null, fromEnd: false, results: [], held: [] },
+  ...{ settings: protocol.UNCHANGED_SETTINGS, turn: 0, room: 0, roomBytes: 0, maxWaitMs: 0 },
+};
+
+const workGroupRows: readonly Row[] = [
+  row(CONSUME, protocol.workMethod, { ...worker, group: "mail", topics: [topic] }),
+  row("consume *", protocol.workMethod, { ...worker, group: "unused", topics: [] }, {
+    note: "settings of a group without topics",
+  }),
+  row(CONSUME, protocol.describeWorkMethod, workGroup, { note: OWN_TOPICS }),
+  row("consume any", protocol.describeWorkMethod, settingsOnly, { note: "a group without topics" }),
+  row(CONSUME, protocol.traceJobMethod, workGroup, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.saveLaneMethod, workGroup, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.restoreLaneMethod, { group: "restored", settings: USUAL_SETTINGS, lane }),
+  row(CONSUME, protocol.resetWorkMethod, workGroup, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.deadJobsMethod, workGroup, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.deleteWorkMethod, workGroup, { note: OWN_TOPICS }),
+  row("consume *", protocol.deleteWorkMethod, settingsOnly, { note: "a group without topics" }),
+  row(CONSUME, protocol.listWorkMethod, workGroup, {
+    note: OWN_TOPICS,
+    shows: ({ groups }) => groups.some(({ topics }) => topics.includes(topic)),
+  }),
+];
+
+const producer = { producerId: 1, producerEpoch: 0 };
+const position = { offset: 0, metadata: null, leaderEpoch: null };
+const OWNER = "and ownership of the id";
+
+const transactionRows: readonly Row[] = [
+  row("produce any", protocol.beginProducerMethod, ({ cluster }) => {
+    return { id: cluster.newName(), timeoutMs: 1_000, former: null };
+  }, { note: OWNER }),
+  row(
+    "produce any",
+    protocol.takePartMethod,
+    { id: "a", ...producer, partitions: [], groups: [] },
+    {
+      note: `groups; ${OWNER}`,
+    },
+  ),
+  {
+    ...row("produce orders", protocol.takePartMethod, {
+      ...{ id: "a", ...producer },
+      ...{ partitions: [{ topic, partition: 0 }], groups: [] },
+    }, { note: `partitions; ${OWNER}` }),
+    denial: "has no right produce",
+  },
+  row("produce any", protocol.endTransactionMethod, {
+    ...{ id: "a", ...producer },
+    ...{ commit: true, renew: false },
+  }, { note: OWNER }),
+  row(CONSUME, protocol.keepOffsetsMethod, ({ cluster }) => {
+    const place = { topic, partition: 0, groupId: cluster.partition().groupId };
+    const offsets = [{ place, born: 0, generation: 1, member: "m", ...position }];
+    return { ...producer, group: "billing", offsets };
+  }),
+  row(CLUSTER, protocol.transactionalIdsMethod, async (user) => {
+    return { id: await objects.foreignTransactionalId(user) };
+  }, { note: "the ids of other users", shows: ({ ids }) => ids.length > 0 }),
+];
+
+const claim = { group: "billing", generation: 1, born: 1, member: "m", ...position };
+const batch = new Uint8Array(0);
+
+const partitionRows: readonly Row[] = [
+  row("produce orders", protocol.produceMethod, { batch, acks: "quorum" }),
+  row(CONSUME, protocol.fetchMethod, {
+    ...{ offset: 0, maxBytes: 1, minBytes: 0, maxWaitMs: 0 },
+    isolation: "committed",
+  }),
+  row(CONSUME, protocol.listOffsetsMethod, { at: "latest", timeMs: 0 }),
+  row(CONSUME, protocol.lostOffsetsMethod, {}),
+  row(CONSUME, protocol.traceMethod, { offset: 0, producerId: 1 }),
+  row(CONSUME, protocol.compactedMethod, {}),
+  row(CONSUME, protocol.claimMethod, claim),
+  row(CONSUME, protocol.commitMethod, claim),
+  row(CONSUME, protocol.committedOffsetMethod, claim),
+  row(CONSUME, protocol.keepOffsetMethod, claim),
+  row(CONSUME, protocol.keptOffsetMethod, claim),
+  row(CONSUME, protocol.groupOffsetsMethod, ({ cluster }) => {
+    const { name: method, request: codec } = protocol.keptOffsetMethod;
+    const { groupId, epoch } = cluster.partition();
+    const request = codec.encode({ groupId, epoch, ...claim, generation: null });
+    const asks = [{ place: { topic, partition: 0, groupId }, method, request }];
+    return { ...cluster.coordinatorOf(claim.group), asks };
+  }, {
+    shows: ({ answers: [{ error }] }) =>
+      error === null || errorFromWire(error as unknown as WireError).code !== "not_authorized",
+  }),
+  row(CONSUME, protocol.dequeueMethod, { consumer: 1, turn: 0 }),
+  row(CONSUME, protocol.consumerPositionMethod, { consumer: 1 }),
+  row(CONSUME, protocol.deleteConsumerMethod, { consumer: 1 }),
+  row(ADMIN, protocol.surveyMethod, {}),
+  row(ADMIN, protocol.advanceMethod, { offset: 0 }),
+  row(ADMIN, protocol.restoreMethod, { batch }),
+  { ...row("server", releaseMethod, {}), denial: "has no right admin for orders" },
+];
+
+const restore = { restoreId: "r" };
+const backup = { backupId: "b" };
+
+const backupRows: readonly Row[] = [
+  row(CLUSTER, protocol.savePositionsMethod, { after: "", limit: 1 }),
+  row(CLUSTER, protocol.delayCommitsMethod, { ...backup, leaseMs: 1 }),
+  row(CLUSTER, protocol.resumeCommitsMethod, backup),
+  row(ADMIN, protocol.cutPartitionMethod, { ...backup, pinMs: 1 }),
+  row(ADMIN, protocol.renewPinMethod, { ...backup, pinMs: 1 }),
+  row(ADMIN, protocol.backupFetchMethod, { ...backup, offset: 0, maxBytes: 1 }),
+  row(CONSUME, protocol.saveJobsMethod, async (user) => {
+    return { ...await workGroup(user), from: 0, limit: 1 };
+  }, { note: OWN_TOPICS }),
+  row("login", protocol.restoredTopicsMethod, {}),
+  row("admin fresh", protocol.createClosedTopicMethod, async (user) => {
+    return { ...await newTopic(user), ...restore };
+  }),
+  row(ADMIN, protocol.restoreBatchesMethod, { after: 0, batches: [], endOffset: 0 }),
+  row(ADMIN, protocol.restoreJobsMethod, {
+    group: "restored",
+    settings: USUAL_SETTINGS,
+    page: lane,
+  }),
+  row(CLUSTER, protocol.stageUsersMethod, { ...restore, users: [] }),
+  row(CLUSTER, protocol.openRestoreMethod, { ...restore, topics: 0, users: 0 }),
+  row(CLUSTER, protocol.endRestoreMethod, restore),
+];
+
+const internalRows: readonly Row[] = [
+  row("server", brokerDelegatedMethod, {
+    ...{ kind: "user", user: "root", from: "" } as const,
+    ...{ method: protocol.leadersMethod.name, params: [[]] },
+  }, { note: "or the clients' token; runs a request with a user's permissions" }),
+  ...[
+    "broker.close_transactions",
+    "broker.kept_positions",
+    "group.commands",
+    "group.propose",
+    "group.queries",
+    "groups.change_positions",
+    "groups.finished",
+    "groups.position",
+    "groups.positions",
+    "manager.delegated",
+    "manager.deleted_groups",
+    "manager.heartbeat_broker",
+    "manager.join_kafka_group",
+    "manager.kafka_groups",
+    "manager.kafka_heartbeat",
+    "manager.kept_groups",
+    "manager.leave_kafka_group",
+    "manager.node_numbers",
+    "manager.note_act",
+    "manager.register_broker",
+    "manager.sync_kafka_group",
+    "manager.taken_groups",
+    "manager.unknown_consumers",
+    "node.hello",
+    "node.join",
+    "node.member",
+    "node.prepare",
+    "transactions.takes_part",
+  ].map(internal),
+];
+
+export const nativeRows: readonly Row[] = [
+  ...clusterRows,
+  ...consumerGroupRows,
+  ...workGroupRows,
+  ...transactionRows,
+  ...partitionRows,
+  ...backupRows,
+  ...internalRows,
+];

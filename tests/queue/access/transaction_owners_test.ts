@@ -1,0 +1,91 @@
+/** Who may use a transactional id, also after its owner was removed. */
+
+import { assertEquals } from "@std/assert";
+import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import type { ApplyContext } from "../../../lib/consensus/multiraft/state_machine.ts";
+import { encodeCommand, type HomeCommand } from "../../../lib/queue/groups/commands.ts";
+import { GroupMachine } from "../../../lib/queue/groups/machine.ts";
+import { kafkaError } from "../../../lib/queue/kafka/error_codes.ts";
+import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { SecuredCluster, UserSession } from "./secured_cluster.ts";
+
+const { none, transactionalIdAuthorizationFailed: denied } = kafkaError;
+const transactionalId = "payments";
+
+async function initialize(user: UserSession) {
+  const request = { transactionalId, transactionTimeoutMs: 600_000 };
+  return await (await user.kafka()).ask("InitProducerId", 4, request);
+}
+
+/** Leaves a transaction on `orders` open; returns the request that would commit it. */
+async function openTransaction(user: UserSession) {
+  const { producerId, producerEpoch } = await initialize(user);
+  await (await user.kafka()).ask("AddPartitionsToTxn", 3, {
+    v3AndBelowTransactionalId: transactionalId,
+    v3AndBelowProducerId: producerId,
+    v3AndBelowProducerEpoch: producerEpoch,
+    v3AndBelowTopics: [{ name: "orders", partitions: [0] }],
+  });
+  assertEquals(await statesSeenBy(user), ["open"]);
+  return { transactionalId, producerId, producerEpoch, committed: true };
+}
+
+async function statesSeenBy(user: UserSession): Promise<string[]> {
+  const request = { asker: null, id: transactionalId };
+  const { ids } = await user.askCoordinator(request.id, protocol.transactionalIdsMethod, request);
+  return ids.map(({ state, committed }) => committed === false ? "aborted" : state);
+}
+
+for (const successor of ["other", "shop"]) {
+  Deno.test(`the id of the removed user shop passes to user ${successor}, without its transaction`, () =>
+    SecuredCluster.run(async (cluster) => {
+      const shop = await cluster.addUser("shop", "produce orders");
+      const stranger = await cluster.addUser("stranger", "produce orders");
+      const commit = await openTransaction(shop);
+      assertEquals((await initialize(stranger)).errorCode, denied);
+      await cluster.removeUser(shop);
+      const next = await cluster.addUser(successor, "produce orders");
+      assertEquals(await statesSeenBy(next), []);
+      assertEquals((await (await next.kafka()).ask("EndTxn", 3, commit)).errorCode, denied);
+      assertEquals((await initialize(next)).errorCode, none);
+      assertEquals(await statesSeenBy(next), ["aborted"]);
+      assertEquals((await initialize(stranger)).errorCode, denied);
+    }));
+}
+
+Deno.test("a user keeps its id across a new password, and when an administrator uses it", () =>
+  SecuredCluster.run(async (cluster) => {
+    const shop = await cluster.addUser("shop", "produce orders");
+    const stranger = await cluster.addUser("stranger", "produce orders");
+    await initialize(shop);
+    const verifiers = cluster.verifiers("shop");
+    await cluster.administer(protocol.setPasswordMethod, { user: "shop", verifiers });
+    assertEquals((await initialize(cluster.root)).errorCode, none);
+    assertEquals((await initialize(stranger)).errorCode, denied);
+    assertEquals((await initialize(new UserSession(cluster, "shop"))).errorCode, none);
+  }));
+
+Deno.test("a broker that has not heard of an id's owner does not give the id away", () =>
+  SecuredCluster.run(async (cluster) => {
+    const stranger = await cluster.addUser("stranger", "produce orders");
+    await initialize(await cluster.addUser("shop", "produce orders"));
+    const { access } = cluster.broker;
+    const known = ["root", "stranger"].map((name) => access.userOf({ kind: "user", name })!);
+    access.take(access.version, known);
+    assertEquals((await initialize(stranger)).errorCode, denied);
+  }));
+
+Deno.test("an id changes its owner only from level 3 on, and only once for each previous owner", () => {
+  const machine = new GroupMachine();
+  const apply = (level: number, command: HomeCommand) => {
+    const context = { term: 1, index: 1, timeMs: 0, level } as ApplyContext;
+    machine.apply(encodeCommand(command, 1), context);
+    return machine.transactions.get("a")!.user;
+  };
+  const begin = { id: "a", user: "old", timeoutMs: 1, former: null, fresh: 1, closed: null };
+  apply(2, { kind: "begin_producer", ...begin });
+  const transfer = { kind: "transfer_transactional_id", id: "a", previous: "old" } as const;
+  assertEquals(apply(2, { ...transfer, user: "first:1" }), "old");
+  assertEquals(apply(THIRD_LEVEL, { ...transfer, user: "first:1" }), "first:1");
+  assertEquals(apply(THIRD_LEVEL, { ...transfer, user: "second:1" }), "first:1");
+});

@@ -1,0 +1,111 @@
+/**
+ * Streams and requests that wait for messages, across a revoke, a removal of the user, and a change
+ * of the password: none of them may deliver a message that was produced afterwards.
+ */
+
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { displayText } from "../../../lib/base/bytes.ts";
+import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
+import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { fetchRequest } from "../kafka/client.ts";
+import { SecuredCluster, type UserSession } from "./secured_cluster.ts";
+import { shareFetchOf } from "./table/kafka.ts";
+
+const SECRET = "a secret";
+const maxWaitMs = 3_000;
+
+/** Each waits for a message of a topic, and returns what it has received. */
+const READERS: Record<string, (user: UserSession, topic: string) => Promise<unknown>> = {
+  "native fetch": (user, topic) =>
+    user.ask(protocol.fetchMethod, {
+      ...user.cluster.partition(topic),
+      ...{ offset: 0, maxBytes: 1_000, minBytes: 1, maxWaitMs, isolation: "committed" },
+    }),
+  "native work": (user, topic) => user.work(topic, [topic], { turn: 1, room: 1, maxWaitMs }),
+  "HTTP take": (user, topic) =>
+    user.http(`POST /topics/${topic}/groups/${topic}/take`, { wait_seconds: maxWaitMs / 1_000 }),
+  async "HTTP stream"(user, topic) {
+    const { parts } = await user.http(`GET /topics/${topic}/stream`);
+    for await (const part of parts!) return part;
+    return null;
+  },
+  "Kafka Fetch": async (user, topic) =>
+    (await user.kafka()).ask("Fetch", 11, fetchRequest(0, { topic, maxWaitMs })),
+  async "Kafka ShareFetch"(user, topic) {
+    const request = { ...await shareFetchOf(user, topic, topic), maxWaitMs };
+    return (await user.kafka()).ask("ShareFetch", 1, request);
+  },
+};
+
+const CHANGES: Record<string, (cluster: SecuredCluster, user: UserSession) => Promise<unknown>> = {
+  "a revoke": (cluster, user) => cluster.setGrant(user, "consume *", false),
+  "a removal": (cluster, user) => cluster.removeUser(user),
+  "a new password": (cluster, user) => cluster.changePassword(user),
+  async "a new user of the same name"(cluster, user) {
+    await cluster.removeUser(user);
+    await cluster.addUser(user.name, "consume *");
+  },
+  "a new password for SCRAM-SHA-512 only"(cluster, { name: user }) {
+    const verifiers = {
+      ...cluster.broker.access.find(user)!,
+      "sha-512": cluster.verifiers("new")["sha-512"],
+    };
+    return cluster.administer(protocol.setPasswordMethod, { user, verifiers });
+  },
+};
+
+function textOf(value: unknown): string {
+  return JSON.stringify(value, (_, one) => one instanceof Uint8Array ? displayText(one) : one);
+}
+
+Deno.test("requests that wait and streams deliver nothing after a change of their user", () =>
+  SecuredCluster.run(async (cluster) => {
+    const changes: typeof CHANGES = { "no change": () => Promise.resolve(), ...CHANGES };
+    const delivered: string[] = [];
+    for (const [reader, read] of Object.entries(READERS)) {
+      for (const [name, change] of Object.entries(changes)) {
+        const topic = cluster.newName();
+        await cluster.createTopic(topic);
+        const user = await cluster.addUser(cluster.newName(), "consume *");
+        const received = read(user, topic).then(textOf, (thrown) => toTrilogError(thrown).message);
+        await cluster.sleep(300);
+        await change(cluster, user);
+        await cluster.produce(topic, SECRET);
+        if ((await received).includes(SECRET)) delivered.push(`${reader} after ${name}`);
+        else {
+          // The job that was withheld is available to other workers at once.
+          const request = { turn: 1, room: 1, maxWaitMs: 1_000 };
+          const { jobs } = await cluster.root.work(topic, [topic], request);
+          assertEquals(jobs.length, 1, `${reader} after ${name}`);
+        }
+        await cluster.administer(protocol.deleteTopicMethod, { name: topic });
+      }
+    }
+    assertEquals(delivered, Object.keys(READERS).map((reader) => `${reader} after no change`));
+  }));
+
+Deno.test("a quiet stream ends soon after a revoke, with an event that says why", () =>
+  SecuredCluster.run(async (cluster) => {
+    const user = await cluster.addUser("eve", "consume orders");
+    const { parts } = await user.http("GET /topics/orders/stream");
+    await cluster.setGrant(user, "consume orders", false);
+    const revokedMs = cluster.time.nowMs;
+    const [event, ...more] = await Array.fromAsync(parts!);
+    assertStringIncludes(event, 'event: failure\ndata: {"code":"not_authorized"');
+    assertEquals(more, []);
+    assert(cluster.time.nowMs - revokedMs < 2_000);
+  }));
+
+Deno.test("a heartbeat that waits does not tell a revoked member its new assignment", () =>
+  SecuredCluster.run(async (cluster) => {
+    const user = await cluster.addUser("eve", "consume orders");
+    await user.join("billing", "m", ["orders"]);
+    const beat = { group: "billing", member: "m", instance: null, released: [] };
+    const ask = (generation: number, maxWaitMs: number) =>
+      user.ask(protocol.groupHeartbeatMethod, { ...beat, generation, maxWaitMs });
+    const waiting = ask((await ask(0, 0)).generation, maxWaitMs);
+    const refused = assertRejects(() => waiting, TrilogError, "eve has no right consume");
+    await cluster.sleep(300);
+    await cluster.setGrant(user, "consume orders", false);
+    await refused;
+  }));
