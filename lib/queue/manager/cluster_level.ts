@@ -18,7 +18,7 @@ import type { GatedContext } from "./gate.ts";
 export const levelMethod = method(LEVEL_METHOD, levelRequestCodec, levelStateCodec);
 
 const NAME_IS_TAKEN = `the topic ${HOMES_TOPIC} has a name that the cluster needs for itself ` +
-  `from level ${HOMES_SINCE} on. Copy the messages that you need with ` +
+  `from level ${HOMES_SINCE} on. Copy the messages that you need to a topic with as many partitions: ` +
   `\`trilog consume ${HOMES_TOPIC} --json | trilog produce NEW --input json\`, ` +
   `then run \`trilog topic delete ${HOMES_TOPIC}\``;
 
