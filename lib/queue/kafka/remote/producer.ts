@@ -42,6 +42,8 @@ interface Identity {
 export class RemoteProducer {
   private identity: Identity | null = null;
   private readonly sequences = new Map<string, number>();
+  /** Partitions whose last batch failed, and may have been stored under its sequence number. */
+  private readonly inDoubt = new Set<string>();
 
   constructor(
     private readonly cluster: RemoteCluster,
@@ -61,6 +63,8 @@ export class RemoteProducer {
     compression: Compression,
   ): Promise<number> {
     const place = `${topic}/${partition}`;
+    // With the same sequence number this batch would be acknowledged as a duplicate, and be lost.
+    if (this.inDoubt.has(place)) this.forgetIdentity();
     const { count } = builder;
     const batch = builder.finish({ compression });
     const retry = new Retry(this.clock, this.clock.monotonicMs() + this.patienceMs);
@@ -71,18 +75,22 @@ export class RemoteProducer {
         renumberBatch(batch, identity.producerId, baseSequence, identity.producerEpoch);
       }
       const { code, offset } = await this.produce(topic, partition, batch);
-      if (UNKNOWN_PRODUCER.includes(code)) {
-        this.identity = null;
-        this.sequences.clear();
-      }
+      if (UNKNOWN_PRODUCER.includes(code)) this.forgetIdentity();
       if (code !== kafkaError.none && code !== kafkaError.duplicateSequenceNumber) {
         throw refused(place, code);
       }
       this.sequences.set(place, (baseSequence + count) % SEQUENCES);
       return offset;
     }, ({ retryable }) => retryable ? PAUSE_MS : null);
-    if (ending.kind !== "answered") throw ending.error!;
-    return ending.answer;
+    if (ending.kind === "answered") return ending.answer;
+    this.inDoubt.add(place);
+    throw ending.error!;
+  }
+
+  private forgetIdentity(): void {
+    this.identity = null;
+    this.sequences.clear();
+    this.inDoubt.clear();
   }
 
   private async produce(

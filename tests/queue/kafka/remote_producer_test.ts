@@ -1,0 +1,42 @@
+/** The producer for another Kafka cluster, after a batch whose outcome stayed unknown. */
+
+import { assertEquals, assertRejects } from "@std/assert";
+import { utf8 } from "../../../lib/base/bytes.ts";
+import { TrilogError } from "../../../lib/base/errors.ts";
+import { readBatchHeader } from "../../../lib/queue/batch/batch_header.ts";
+import { BatchBuilder } from "../../../lib/queue/batch/batch_writer.ts";
+import type { RemoteCluster } from "../../../lib/queue/kafka/remote/cluster.ts";
+import { RemoteProducer } from "../../../lib/queue/kafka/remote/producer.ts";
+import { VirtualClock } from "../../virtual_time.ts";
+
+interface ProduceRequest {
+  readonly topicData: readonly { partitionData: readonly { records: Uint8Array[] }[] }[];
+}
+
+Deno.test("the batch after one that timed out is not taken for its duplicate", async () => {
+  const stored: string[] = [];
+  let producers = 0;
+  let losesResponses = true;
+  const cluster = {
+    refresh: () => Promise.resolve(),
+    askAny: () => Promise.resolve({ errorCode: 0, producerId: ++producers, producerEpoch: 0 }),
+    askLeader(...[, , , , request]: [string, number, string, number, ProduceRequest]) {
+      const header = readBatchHeader(request.topicData[0].partitionData[0].records[0]);
+      const key = `${header.producerId} ${header.baseSequence}`;
+      if (!stored.includes(key)) stored.push(key);
+      if (losesResponses) return Promise.reject(new TrilogError("unavailable", "no response"));
+      const partitionResponses = [{ errorCode: 0, baseOffset: stored.indexOf(key) }];
+      return Promise.resolve({ responses: [{ partitionResponses }] });
+    },
+  };
+  const clock = new VirtualClock();
+  const producer = new RemoteProducer(cluster as unknown as RemoteCluster, clock, 1_000);
+  const send = (value: string) => {
+    const batch = new BatchBuilder();
+    batch.add(null, utf8(value), 0);
+    return clock.settle(producer.send("t", 0, batch, "none"));
+  };
+  await assertRejects(() => send("first"), TrilogError);
+  losesResponses = false;
+  assertEquals([await send("second"), await send("third")], [1, 2]);
+});
