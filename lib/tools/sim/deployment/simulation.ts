@@ -4,6 +4,7 @@
  */
 
 import { sleep } from "../../../base/clock.ts";
+import { toTrilogError } from "../../../base/errors.ts";
 import { Prng } from "../../../base/prng.ts";
 import type { Topic } from "../../../queue/metadata/state.ts";
 import { HOMES_TOPIC } from "../../../queue/protocol/mod.ts";
@@ -118,8 +119,16 @@ export class DeploymentSimulation extends Simulation<DeploymentOptions, Deployme
   private async pause(): Promise<void> {
     const { pauseAll, operator } = this;
     const [during, after] = PAUSE_TOPICS;
+    // Request ids are remembered for ten minutes, so a retry that waits out the pause counts again.
+    const http = this.others.filter((client) => client instanceof HttpClient);
+    for (const client of http) client.stop();
+    await this.demand("HTTP requests end", () => !http.some(({ busy }) => busy), 2 * PATIENCE_MS);
+    // Programs that kill themselves would be replaced, and retry, throughout the pause.
+    for (const seat of this.copiers.seats) seat.isCalm = true;
     pauseAll.arm();
-    const created = operator.createTopics([during]);
+    const created = operator.createTopics([during]).catch((thrown) => {
+      if (toTrilogError(thrown).code !== "topic_exists") throw thrown;
+    });
     await this.demand("a broker creates a replica", () => pauseAll.endsAtMs !== null);
     await this.scheduler.runUntil(pauseAll.endsAtMs!);
     const resumed = created.then(() => operator.createTopics([after])).then(async () => {
