@@ -66,7 +66,9 @@ async function failingTest(paths: readonly string[], longestMs: number, filter?:
   const found = paths.filter((path) => existsSync(join(copy, path)));
   if (found.length === 0) return null;
   const args = ["test", "-A", "--no-check", "--parallel", "--fail-fast"];
-  const options = [...args, "--ignore=tests/**/*_slow_test.ts"];
+  // Slow tests are omitted from the folders of an area, but run when a mutant names them.
+  const areFiles = found.every((path) => path.endsWith(".ts"));
+  const options = areFiles ? args : [...args, "--ignore=tests/**/*_slow_test.ts"];
   if (filter !== undefined) options.push(`--filter=${filter}`);
   const output = await failureOf([...options, ...found], longestMs);
   if (output === null || output.startsWith("no end")) return output;
