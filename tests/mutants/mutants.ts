@@ -11,6 +11,7 @@ import { queueMutants } from "./queue.ts";
 import { raftMutants } from "./raft.ts";
 import { replicaMutants } from "./replica.ts";
 import { storageMutants } from "./storage.ts";
+import { ticketMutants } from "./tickets.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...raftMutants,
@@ -22,5 +23,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...permissionMutants,
   ...addressMutants,
   ...operationsMutants,
+  ...ticketMutants,
   ...queueMutants,
 ];

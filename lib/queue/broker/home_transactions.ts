@@ -8,7 +8,7 @@ import type { PartitionRequest } from "../client/access.ts";
 import type { Client } from "../client/client.ts";
 import { homeOf } from "../client/homes.ts";
 import type { TransactionKeeper } from "../groups/transaction_keeper.ts";
-import type { Transaction } from "../groups/transactions.ts";
+import { ticketOf, type Transaction } from "../groups/transactions.ts";
 import type { Reach } from "../protocol/calls.ts";
 import {
   beginProducerMethod,
@@ -20,6 +20,8 @@ import {
   type Place,
   takePartMethod,
   takesPartMethod,
+  type TicketRequest,
+  type TicketResponse,
   type TransactionalId,
   transactionalIdsMethod,
 } from "../protocol/mod.ts";
@@ -62,25 +64,29 @@ export function serveTransactions({ access, queue, handle, keeperOf }: Transacti
       .map((partition) => ({ topic: HOMES_TOPIC, partition }));
     const places = await Promise.all([...partitions, ...homes].map((one) => placeOf(queue, one)));
     requireWaiting(call);
-    await keeper.join(id, request, places);
-    return {};
+    const joined = keeper.join(id, request, places).then(() => ({}));
+    return await withNextTicket(request, joined, {}, () => ticketOfId(home, id));
   });
   handle(endTransactionMethod, async (home, request, call) => {
-    const { id, producerId, producerEpoch, commit, renew } = request;
+    const { id, producerId, producerEpoch, commit, renew, ticket = null } = request;
     const { principal } = speaking(call, request.asker, endTransactionMethod.name);
     access.authorizeSomewhere(principal, "produce");
     const keeper = await keeperOf(home);
     owners.requireOwn(home, id, principal);
-    const end = () => {
+    const producer = { producerId, producerEpoch };
+    const end = async () => {
       requireWaiting(call);
-      return keeper.end({ id, producerId, producerEpoch, commit }, renew);
+      return await keeper.end({ id, ...producer, commit, ticket }, renew);
     };
-    return await (commit ? keeper.commits.pass(end) : end());
+    const ended = commit ? keeper.commits.pass(end) : end();
+    return await withNextTicket(request, ended, producer, () => ticketOfId(home, id));
   });
   handle(keepOffsetsMethod, async (home, request, call) => {
     const { principal } = speaking(call, request.asker, keepOffsetsMethod.name);
     for (const { place } of request.offsets) access.authorize(principal, "consume", place.topic);
-    return { errors: await (await keeperOf(home)).hold(request) };
+    const held = (await keeperOf(home)).hold(request).then((errors) => ({ errors }));
+    const nextTicket = () => home.home!.heldOffsets.ticketOf(request);
+    return await withNextTicket(request, held, { errors: [] }, nextTicket);
   });
   handle(transactionalIdsMethod, async (home, { asker, id }, call) => {
     await keeperOf(home);
@@ -89,7 +95,9 @@ export function serveTransactions({ access, queue, handle, keeperOf }: Transacti
     const one = id === null ? undefined : transactions.get(id);
     const wanted = id === null ? [...transactions.all()] : one === undefined ? [] : [one];
     const { principal } = speaking(call, asker, transactionalIdsMethod.name);
-    return { ids: wanted.filter(({ id }) => owners.isOwn(home, id, principal)).map(shown) };
+    const own = wanted.filter(({ id }) => owners.isOwn(home, id, principal));
+    const nextTicket = id !== null && own.length > 0 ? ticketOf(own[0]) : null;
+    return { ids: own.map(shown), nextTicket };
   });
   handle(takesPartMethod, async (home, { place, ...producer }) => {
     await keeperOf(home);
@@ -99,6 +107,31 @@ export function serveTransactions({ access, queue, handle, keeperOf }: Transacti
     const ended = home.home!.transactions.outcomeIn(producer, place.groupId, latest);
     return { open: ended === null, ended };
   }, "peers");
+}
+
+/**
+ * Adds the next ticket to the response, where the request has presented one. A stale ticket yields a
+ * response too, with the fields of `unchanged`, because an error cannot carry the next ticket.
+ */
+async function withNextTicket<Response extends object>(
+  { ticket = null }: TicketRequest,
+  change: Promise<Response>,
+  unchanged: Response,
+  nextTicket: () => string | null,
+): Promise<Response & TicketResponse> {
+  if (ticket === null) return await change;
+  try {
+    const response = await change;
+    return { ...response, nextTicket: nextTicket() };
+  } catch (thrown) {
+    if (!(thrown instanceof TrilogError) || thrown.code !== "stale_sequence") throw thrown;
+    return { ...unchanged, nextTicket: nextTicket(), isTicketStale: true };
+  }
+}
+
+function ticketOfId({ home }: ServedPartition, id: string): string | null {
+  const known = home!.transactions.get(id);
+  return known === undefined ? null : ticketOf(known);
 }
 
 async function placeOf(queue: Client, { topic, partition }: Omit<Place, "groupId">) {

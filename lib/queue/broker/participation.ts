@@ -78,6 +78,8 @@ export class Participation {
   private readonly admitted = new Map<number, Asking>();
   private readonly asking = new Map<number, Asking>();
   private term = 0;
+  /** The last term in which the machine is known to have applied all entries of earlier terms. */
+  private caughtUpTerm = 0;
   /** Ends that came in this turn. */
   private ends: EndedTransaction[] = [];
   private written: Promise<void> | null = null;
@@ -151,6 +153,11 @@ export class Participation {
     const { producerId, producerEpoch } = header;
     const { replica, label } = this.partition;
     const { term } = replica.raft;
+    // Tickets are checked against the machine, which may lag behind the log of an earlier leader.
+    if (term !== this.caughtUpTerm) {
+      await replica.readBarrier();
+      this.caughtUpTerm = term;
+    }
     let answer: Answer;
     do {
       asked.isOutdated = false;

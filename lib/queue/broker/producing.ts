@@ -13,6 +13,7 @@ import { recordsAsStored, validateBatch, validateStored } from "../batch/batch_r
 import type { AnswerOf, RequestOf } from "../protocol/method.ts";
 import type { advanceMethod, produceMethod, restoreMethod } from "../protocol/mod.ts";
 import { produceAnswer } from "../partition/commands.ts";
+import { type BatchTicket, requireAcknowledgeable, requireTicket } from "./batch_tickets.ts";
 import { changeBounds, type PartitionHandler, type ServedPartition } from "./served_partition.ts";
 
 /** Appends one batch; resolves when it is committed, or with `acks: "leader"` when it is logged. */
@@ -71,6 +72,7 @@ export async function appendChecked(
   partition: ServedPartition,
   request: Pick<RequestOf<typeof produceMethod>, "batch" | "acks">,
   header: BatchHeader,
+  ticket: BatchTicket | null = null,
 ): Promise<AnswerOf<typeof produceMethod>> {
   const own = ownBytes(request.batch);
   if (request.acks === "leader") {
@@ -81,11 +83,18 @@ export async function appendChecked(
   }
   const admission = partition.participation.admit(header);
   // Without a wait batches are proposed in the turn in which they came.
-  if (admission !== null) await admission;
+  if (admission !== null) {
+    await admission;
+    requireTicket(partition, header, ticket);
+  }
   const timeMs = partition.replica.stampMs();
   partition.machine.requireRoom(header, timeMs);
   const { answer } = await partition.replica.propose(own, timeMs);
-  return produceAnswer.decode(answer);
+  const result = produceAnswer.decode(answer);
+  if (result.duplicate && header.isTransactional) {
+    requireAcknowledgeable(partition, own, header, result.baseOffset, ticket);
+  }
+  return result;
 }
 
 /** Leaves offsets out: the next message gets the one that is asked for. */

@@ -5,6 +5,7 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import { place, statedOffsets } from "../protocol/homes.ts";
 import { decision, ended, producer } from "../protocol/transactions.ts";
@@ -25,6 +26,9 @@ const changedLane = t.record({
   /** See `changes.ts`. */
   changes: t.binary,
 });
+
+/** The ticket that a Kafka client's request presents; null for other requests. */
+const ticket = t.since(THIRD_LEVEL, t.nullable(t.text), null);
 
 /** `code` is in stored logs: never reuse one. */
 function shape<T extends object>(code: number, fields: t.Fields<T>) {
@@ -108,6 +112,7 @@ const shapes = {
     ...producer,
     places: t.list(place),
     closed: t.nullable(t.whole),
+    ticket,
   }),
   /** Decides. `fresh`: the producer goes on in another epoch, or with this id. */
   end_transaction: shape(16, {
@@ -115,6 +120,7 @@ const shapes = {
     ...producer,
     commit: t.flag,
     fresh: t.nullable(t.whole),
+    ticket,
   }),
   /** All participants have the decisions that these entries made. */
   closed_transactions: shape(17, { closed: t.list(t.record({ id: t.text, index: t.whole })) }),
@@ -133,6 +139,9 @@ const shapes = {
       metadata: t.nullable(t.text),
       leaderEpoch: t.nullable(t.whole),
     })),
+    ticket,
+    /** The member that a Kafka client names, which must still belong to a classic group. */
+    memberId: t.since(THIRD_LEVEL, t.nullable(t.text), null),
   }),
   /** What became of transactions in which the home takes part. */
   close_transactions: shape(19, { ended: t.list(ended) }),
@@ -150,13 +159,16 @@ export function encodeCommand(command: HomeCommand, term: number): Uint8Array {
 }
 
 /** Throws `malformed` on anything that `encodeCommand` does not make. */
-export function decodeCommand(data: Uint8Array): { term: number; command: HomeCommand } {
+export function decodeCommand(
+  data: Uint8Array,
+  level?: number,
+): { term: number; command: HomeCommand } {
   const packed = unpack(data);
   const kind = Array.isArray(packed) ? kindOf.get(packed[0]) : undefined;
   if (kind === undefined) {
     throw new TrilogError("malformed", "Cannot decode command of groups: its kind is unknown");
   }
   const [, term, ...fields] = packed as readonly Packable[];
-  const command = { kind, ...shapes[kind].codec.decode(fields, kind) } as HomeCommand;
+  const command = { kind, ...shapes[kind].codec.decode(fields, kind, level) } as HomeCommand;
   return { term: t.whole.decode(term, "term"), command };
 }

@@ -6,11 +6,13 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { mixOf } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import { answer } from "../partition/commands.ts";
 import type { ProducerIdentity } from "../protocol/transactional_ids.ts";
 import { type Decision, decision, type EndedTransaction } from "../protocol/transactions.ts";
+import { staleTicket } from "./transactions.ts";
 
 const heldOffset = t.record({
   /** Of the partition. */
@@ -19,6 +21,8 @@ const heldOffset = t.record({
   offset: t.nullable(t.whole),
   metadata: t.nullable(t.text),
   leaderEpoch: t.nullable(t.whole),
+  /** The log index of the entry that supplied the offset; 0 below level 3. */
+  index: t.since(THIRD_LEVEL, t.whole, 0),
 });
 export type HeldOffset = t.Decoded<typeof heldOffset>;
 
@@ -29,6 +33,17 @@ interface Held {
   readonly producerEpoch: number;
   /** By partition and group: the last one counts. */
   readonly offsets: Map<string, HeldOffset>;
+  /** The highest index of these offsets. */
+  lastIndex: number;
+}
+
+/** The last entry that held offsets of a producer in this epoch, or aborted its transaction. */
+const lastChange = t.record({ producerEpoch: t.whole, index: t.whole });
+
+interface Decided {
+  readonly decision: Decision;
+  readonly timeMs: number;
+  readonly lastChange: t.Decoded<typeof lastChange> | null;
 }
 
 /** No message of a coordinator is delayed for longer. */
@@ -37,7 +52,7 @@ const MEMORY_MS = 3_600_000;
 export class HeldOffsets {
   private readonly held = new Map<number, Held>();
   /** By producer, the latest last. */
-  private readonly decisions = new Map<number, { decision: Decision; timeMs: number }>();
+  private readonly decisions = new Map<number, Decided>();
 
   /** The last decision about a producer; null: none, or long ago. */
   decisionOf(producerId: number): Decision | null {
@@ -69,20 +84,43 @@ export class HeldOffsets {
     throw new TrilogError("no_transaction", `Cannot keep offsets of a producer: ${state}`);
   }
 
-  hold({ producerId, producerEpoch }: ProducerIdentity, offset: HeldOffset): void {
-    const before = this.held.get(producerId);
-    const offsets = before?.producerEpoch === producerEpoch ? before.offsets : new Map();
-    offsets.set(keyOf(offset), offset);
-    this.held.set(producerId, { producerEpoch, offsets });
+  /** The ticket changes with each accepted request and each abort, but not with a commit. */
+  ticketOf(producer: ProducerIdentity): string {
+    return `${producer.producerEpoch} ${this.lastChangeOf(producer)}`;
   }
 
-  /** The offsets that count from now on. */
-  close(transactions: readonly EndedTransaction[], timeMs: number): HeldOffset[] {
+  /** Throws `stale_sequence`. The first offsets of an epoch need no ticket. */
+  requireTicket(producer: ProducerIdentity, ticket: string): void {
+    if (this.lastChangeOf(producer) === 0 || ticket === this.ticketOf(producer)) return;
+    throw staleTicket(`producer ${producer.producerId}`);
+  }
+
+  private lastChangeOf({ producerId, producerEpoch }: ProducerIdentity): number {
+    const held = this.held.get(producerId);
+    if (held?.producerEpoch === producerEpoch) return held.lastIndex;
+    const change = this.decisions.get(producerId)?.lastChange;
+    return change?.producerEpoch === producerEpoch ? change.index : 0;
+  }
+
+  hold({ producerId, producerEpoch }: ProducerIdentity, offset: HeldOffset): void {
+    const before = this.held.get(producerId);
+    const held = before?.producerEpoch === producerEpoch
+      ? before
+      : { producerEpoch, offsets: new Map<string, HeldOffset>(), lastIndex: 0 };
+    held.offsets.set(keyOf(offset), offset);
+    held.lastIndex = Math.max(held.lastIndex, offset.index);
+    this.held.set(producerId, held);
+  }
+
+  /** The offsets that count from now on. `index` is that of the entry, or 0 below level 3. */
+  close(transactions: readonly EndedTransaction[], timeMs: number, index: number): HeldOffset[] {
     const committed: HeldOffset[] = [];
     for (const { producerId, producerEpoch, decision, commit } of transactions) {
       if (!isNewer(decision, this.decisionOf(producerId))) continue;
+      const changedAt = commit ? this.lastChangeOf({ producerId, producerEpoch }) : index;
+      const lastChange = changedAt === 0 ? null : { producerEpoch, index: changedAt };
       this.decisions.delete(producerId);
-      this.decisions.set(producerId, { decision, timeMs });
+      this.decisions.set(producerId, { decision, timeMs, lastChange });
       const held = this.held.get(producerId);
       if (held === undefined || held.producerEpoch > producerEpoch) continue;
       this.held.delete(producerId);
@@ -141,5 +179,12 @@ const storedOffsets = t.record({
     producerEpoch: t.whole,
     offsets: t.list(heldOffset),
   })),
-  decisions: t.list(t.record({ producerId: t.whole, decision, timeMs: t.whole })),
+  decisions: t.list(
+    t.record({
+      producerId: t.whole,
+      decision,
+      timeMs: t.whole,
+      lastChange: t.since(THIRD_LEVEL, t.nullable(lastChange), null),
+    }),
+  ),
 });

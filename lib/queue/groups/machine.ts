@@ -6,7 +6,7 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf, THIRD_LEVEL } from "../../base/levels.ts";
+import { levelOf, SECOND_LEVEL, THIRD_LEVEL } from "../../base/levels.ts";
 import { mixOf } from "../../base/mix.ts";
 import { pack, type Packable, unpack } from "../../base/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../consensus/multiraft/state_machine.ts";
@@ -116,7 +116,8 @@ export class GroupMachine implements StateMachine {
    */
   apply(bytes: Uint8Array, context: ApplyContext): Packable {
     try {
-      const { term, command } = decodeCommand(bytes);
+      // A new home's log has the first level for a moment, although homes came with the second.
+      const { term, command } = decodeCommand(bytes, Math.max(levelOf(context), SECOND_LEVEL));
       if (term !== context.term) return false;
       const answer = this.answer(command, context);
       if (answer !== null) return answer;
@@ -200,7 +201,9 @@ export class GroupMachine implements StateMachine {
     const { timeMs } = context;
     switch (command.kind) {
       case "move":
-        return command.changes.map((change) => positions.change(change, members, levelOf(context)));
+        return command.changes.map((change) =>
+          positions.change(change, members, levelOf(context), recordedIndex(context))
+        );
       case "members": {
         const { latest } = members;
         const answer = members.run(command.command, context);
@@ -219,20 +222,24 @@ export class GroupMachine implements StateMachine {
         transactions.transfer(command);
         return true;
       case "hold_offsets":
-        return answered(() => this.hold(command, levelOf(context)));
+        return answered(() => this.hold(command, context));
       default:
         return null;
     }
   }
 
   /** One answer for each offset, as to its claim. */
-  private hold({ known, group, offsets, ...producer }: CommandOf<"hold_offsets">, level: number) {
+  private hold(command: CommandOf<"hold_offsets">, context: ApplyContext) {
+    const { known, group, offsets, ticket, memberId, ...producer } = command;
+    const index = recordedIndex(context);
     this.heldOffsets.requireOpen(producer, known);
+    if (ticket !== null) this.heldOffsets.requireTicket(producer, ticket);
+    if (memberId !== null) this.members.requireClassicMember(group, memberId);
     return heldAnswer.encode(offsets.map(({ groupId, claim, ...kept }) => {
       const change = { groupId, command: claim, offsets: null };
-      const answer = this.positions.change(change, this.members, level);
+      const answer = this.positions.change(change, this.members, levelOf(context), index);
       const isClaimed = Array.isArray(answer) && answer[0] === 0;
-      if (isClaimed) this.heldOffsets.hold(producer, { groupId, group, ...kept });
+      if (isClaimed) this.heldOffsets.hold(producer, { groupId, group, ...kept, index });
       return answer;
     }));
   }
@@ -300,9 +307,14 @@ export class GroupMachine implements StateMachine {
       case "closed_transactions":
         return this.transactions.close(command, timeMs);
       case "close_transactions":
-        for (const { groupId, group, ...kept } of this.heldOffsets.close(command.ended, timeMs)) {
-          this.positions.get(groupId)?.groups.settle(group, kept);
-        }
+        return this.closeTransactions(command, context);
+    }
+  }
+
+  private closeTransactions({ ended }: CommandOf<"close_transactions">, context: ApplyContext) {
+    const committed = this.heldOffsets.close(ended, context.timeMs, recordedIndex(context));
+    for (const { groupId, group, ...kept } of committed) {
+      this.positions.get(groupId)?.groups.settle(group, kept);
     }
   }
 
@@ -372,6 +384,11 @@ export class GroupMachine implements StateMachine {
     this.lanes.delete(number);
     (this.groups.get(group)!.lanes as Map<string, Lane>).delete(groupId);
   }
+}
+
+/** The log index that offsets and tickets record. It is 0 below level 3, which stores none. */
+function recordedIndex(context: ApplyContext): number {
+  return levelOf(context) >= THIRD_LEVEL ? context.index : 0;
 }
 
 const state = t.record({

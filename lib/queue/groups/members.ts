@@ -181,6 +181,14 @@ export class HomeMembers implements GroupsState {
     throw new TrilogError("fenced", message);
   }
 
+  /** Throws `fenced` where a classic Kafka group has members, but not this one. */
+  requireClassicMember(group: string, memberId: string): void {
+    const members = this.kafkaGroups.get(group)?.members ?? [];
+    if (members.length === 0 || members.some(({ joined }) => joined.id === memberId)) return;
+    const reason = `${memberId} is no longer a member`;
+    throw new TrilogError("fenced", `Cannot commit offsets of group ${group}: ${reason}`);
+  }
+
   private grantsOf(group: ConsumerGroup): ReadonlyMap<string, GroupPartition> {
     const known = this.granted.get(group);
     if (known !== undefined) return known;

@@ -59,6 +59,7 @@ export class HomePositions {
     { groupId, command: bytes, offsets }: CommandOf<"move">["changes"][number],
     members: HomeMembers,
     level: number,
+    index: number,
   ): Packable {
     const partition = this.get(groupId);
     if (partition === null) return null;
@@ -71,7 +72,7 @@ export class HomePositions {
       if (isOwner && !("born" in command)) {
         partition.groups.claim({ ...command, born: members.bornOf(command.group) });
       }
-      return changePosition(partition, command, boundsOf(offsets));
+      return changePosition(partition, command, boundsOf(offsets), index);
     });
   }
 

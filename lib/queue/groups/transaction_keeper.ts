@@ -15,6 +15,7 @@ import {
   type KeepOffsetsRequest,
   LONGEST_TRANSACTION_MS,
   type ProducerIdentity,
+  type TicketRequest,
   type TransactionalOffset,
 } from "../protocol/transactional_ids.ts";
 import type { EndedTransaction } from "../protocol/transactions.ts";
@@ -36,8 +37,10 @@ export interface TransactionKeeperOptions extends MarkersOptions {
 }
 
 type Begin = Pick<CommandOf<"begin_producer">, "id" | "user" | "timeoutMs" | "former">;
-type End = ProducerIdentity & Pick<CommandOf<"end_transaction">, "id" | "commit">;
-type Hold = ProducerIdentity & Pick<KeepOffsetsRequest, "group" | "offsets">;
+type End = ProducerIdentity & TicketRequest & Pick<CommandOf<"end_transaction">, "id" | "commit">;
+type Hold =
+  & ProducerIdentity
+  & Pick<KeepOffsetsRequest, "group" | "offsets" | "ticket" | "memberId">;
 
 /** How long a request waits for the end of the last transaction. */
 const HOLD_MS = 1_000;
@@ -90,26 +93,27 @@ export class TransactionKeeper {
 
   async join(
     id: string,
-    { producerId, producerEpoch }: ProducerIdentity,
+    { producerId, producerEpoch, ticket = null }: ProducerIdentity & TicketRequest,
     places: readonly Place[],
   ): Promise<void> {
     const closed = await this.whenClosed(id);
-    const command = { id, producerId, producerEpoch, places, closed };
+    const command = { id, producerId, producerEpoch, places, closed, ticket };
     await this.change({ kind: "join_transaction", ...command });
     this.looks.hasten();
   }
 
   /** `renew`: the producer gets another epoch. */
-  async end({ id, ...end }: End, renew: boolean): Promise<ProducerIdentity> {
+  async end({ id, ticket = null, ...end }: End, renew: boolean): Promise<ProducerIdentity> {
     const fresh = renew ? this.freshProducer() : null;
-    const next = await this.change({ kind: "end_transaction", id, ...end, fresh });
+    const next = await this.change({ kind: "end_transaction", id, ...end, fresh, ticket });
     const known = this.options.machine.transactions.get(id);
     if (known !== undefined) this.tell(known);
     return next;
   }
 
   /** Keeps offsets until a transaction is committed; gives the refusals, in their order. */
-  async hold({ group, offsets, producerId, producerEpoch }: Hold): Promise<Packable[]> {
+  async hold(request: Hold): Promise<Packable[]> {
+    const { group, offsets, producerId, producerEpoch, ticket = null, memberId = null } = request;
     const { machine: { heldOffsets }, know, outcomeOf } = this.options;
     // An answer that is under way may be about the producer's previous transaction.
     this.silentSince.delete(producerId);
@@ -121,7 +125,7 @@ export class TransactionKeeper {
       throw new TrilogError("no_transaction", `Cannot keep offsets of group ${group}: ${state}`);
     }
     const held = { known, group, offsets: offsets.map((offset) => claimed(group, offset)) };
-    const answer = await this.run({ kind: "hold_offsets", ...producer, ...held });
+    const answer = await this.run({ kind: "hold_offsets", ...producer, ...held, ticket, memberId });
     return heldAnswer.decode(answer).map(refusalOf);
   }
 

@@ -118,10 +118,11 @@ export class TransactionTable {
 
   /** Throws `producer_fenced` or `no_such_producer`. */
   join(
-    { id, places, closed, ...asker }: CommandOf<"join_transaction">,
+    { id, places, closed, ticket, ...asker }: CommandOf<"join_transaction">,
     timeMs: number,
   ): ProducerIdentity {
     const known = this.require(id, asker);
+    if (ticket !== null && !mayJoin(known, ticket)) throw staleTicket(id);
     if (known.state !== "open" && !isOver(known, closed)) throw undecided(id);
     const isOpen = known.state === "open";
     const present = isOpen ? known.places : [];
@@ -135,7 +136,7 @@ export class TransactionTable {
 
   /** A repeat gets the first answer. Throws also `no_transaction`. */
   end(
-    { id, commit, fresh, ...asker }: CommandOf<"end_transaction">,
+    { id, commit, fresh, ticket, ...asker }: CommandOf<"end_transaction">,
     { term, index, timeMs }: Pick<ApplyContext, "term" | "index" | "timeMs">,
   ): ProducerIdentity {
     const renews = fresh !== null;
@@ -148,6 +149,7 @@ export class TransactionTable {
       const state = "nothing takes part in one, or it has ended otherwise";
       throw new TrilogError("no_transaction", `Cannot end transaction of ${id}: ${state}`);
     }
+    if (ticket !== null && ticket !== ticketOf(known)) throw staleTicket(id);
     const { producerId, producerEpoch } = known;
     const next = renews ? renewed(known, fresh) : identityOf(known);
     const marked = producerEpoch + (renews ? 1 : 0);
@@ -234,6 +236,31 @@ export class TransactionTable {
     const state = `${MOST_IDS} others of its home have open transactions`;
     throw new TrilogError("overloaded", `Cannot begin transactions under another id: ${state}`);
   }
+}
+
+/**
+ * The ticket of an id names its producer, the decision that ended its last transaction, and whether
+ * the next one is open. All of that is replicated, so a ticket outlives a change of leader.
+ */
+export function ticketOf(known: Transaction, isOpen = known.state === "open"): string {
+  const { producerId, producerEpoch } = known;
+  return `${producerId} ${producerEpoch} ${lastDecisionOf(known)} ${isOpen ? "open" : "idle"}`;
+}
+
+/** The log index of the last decision in the current epoch, or 0. */
+function lastDecisionOf(known: Transaction): number {
+  return isSame(known.ended, known) ? known.ended!.decision.index : 0;
+}
+
+/** Whether a request was sent after the last transaction ended. Any request of a new epoch was. */
+function mayJoin(known: Transaction, ticket: string): boolean {
+  if (lastDecisionOf(known) === 0) return true;
+  return ticket === ticketOf(known, false) || ticket === ticketOf(known, true);
+}
+
+export function staleTicket(producer: string): TrilogError {
+  const reason = "the request may belong to an earlier transaction; send it again";
+  return new TrilogError("stale_sequence", `Cannot continue as ${producer}: ${reason}`);
 }
 
 /** Whether all participants of the last transaction have its outcome. */

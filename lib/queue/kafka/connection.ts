@@ -15,6 +15,7 @@ import type { UnreadAnswers } from "./fetching.ts";
 import { FrameReader, frameTooLarge } from "./frame_reader.ts";
 import { type Begun, takeLargeProduce } from "./large_produce.ts";
 import { apis } from "./messages/mod.ts";
+import { ConnectionTickets, type RequestTickets } from "./tickets.ts";
 
 /** A connection without a request for this long is closed. */
 const IDLE_MS = 10 * 60_000;
@@ -24,6 +25,8 @@ const MOST_WAITING_BYTES = 2 * limits.kafkaRequestBytes;
 /** A request that is longer names thousands of things: read, it takes many times its bytes. */
 const LONG_BYTES = 64 * 1024;
 const PARSED_FACTOR = 16;
+/** From this version on ApiVersions names the software of the client (KIP-511). */
+const CLIENT_NAME_SINCE = 3;
 
 export interface KafkaConnectionOptions {
   readonly socket: Pick<Socket, "read" | "write">;
@@ -39,6 +42,7 @@ export interface KafkaConnectionOptions {
 
 export class KafkaConnection {
   private readonly reader: FrameReader;
+  private readonly tickets = new ConnectionTickets();
   private readonly over = deferred<void>();
   /** Settled when the last request so far is answered. */
   private answered: Promise<void> = Promise.resolve();
@@ -104,25 +108,28 @@ export class KafkaConnection {
   private async take(frame: Uint8Array): Promise<void> {
     const { dispatcher, peer } = this.options;
     const { length } = frame;
-    if (isProduce(frame)) return this.answerBegun(length, await this.produce(frame));
+    const tickets = this.tickets.forNextRequest();
+    if (isProduce(frame)) return this.answerBegun(length, await this.produce(frame, tickets));
+    if (namesClient(frame)) this.tickets.hasClientName = true;
     const bytes = length > LONG_BYTES ? length * PARSED_FACTOR : length;
     this.laterBytes += bytes;
     this.answerInTurn(length, async () => {
-      const response = await dispatcher.respond(frame, peer);
+      const response = await dispatcher.respond(frame, peer, tickets);
       this.laterBytes -= bytes;
       return response;
     });
   }
 
   private async takeLarge(length: number): Promise<void> {
-    const begin = (request: Uint8Array) => this.produce(request);
+    const tickets = this.tickets.forNextRequest();
+    const begin = (request: Uint8Array) => this.produce(request, tickets);
     this.answerBegun(limits.kafkaRequestBytes, await takeLargeProduce(this.reader, length, begin));
   }
 
   /** Resolves when all batches of a request are begun: no more is read before. */
-  private async produce(frame: Uint8Array): Promise<Begun> {
+  private async produce(frame: Uint8Array, tickets: RequestTickets): Promise<Begun> {
     const { dispatcher, peer } = this.options;
-    const response = dispatcher.respond(frame, peer);
+    const response = dispatcher.respond(frame, peer, tickets);
     // Its failure is met when its turn has come.
     response.catch(() => {});
     const { unbegun } = peer.order;
@@ -158,6 +165,7 @@ export class KafkaConnection {
     this.waitingBytes += bytes;
     this.answered = this.answered.then(async () => {
       const response = await respond();
+      this.tickets.countResponse();
       if (response !== null) await this.write(response);
       this.waiting -= 1;
       this.waitingBytes -= bytes;
@@ -199,4 +207,9 @@ export class KafkaConnection {
 /** A request begins with the key of its api, an int16. */
 function isProduce(frame: Uint8Array): boolean {
   return frame[0] === 0 && frame[1] === apis.Produce.key;
+}
+
+/** The version of a request follows its key, as another int16. */
+function namesClient(frame: Uint8Array): boolean {
+  return frame[0] === 0 && frame[1] === apis.ApiVersions.key && frame[3] >= CLIENT_NAME_SINCE;
 }

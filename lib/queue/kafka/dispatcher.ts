@@ -23,6 +23,7 @@ import { type ApiName, apis, type KafkaRequest, type KafkaResponse } from "./mes
 import type { TopicRight } from "./host.ts";
 import type { Login } from "./login.ts";
 import type { ProduceOrder } from "./parts.ts";
+import type { RequestTickets } from "./tickets.ts";
 import { WireReader, WireWriter } from "./wire.ts";
 
 /** What a client may ask for before it has logged in. */
@@ -69,6 +70,8 @@ export interface RequestContext {
   readonly peer: KafkaPeer;
   /** Takes bytes that were read for this response alone: their buffers are used again after it. */
   readonly spent?: Uint8Array[];
+  /** Undefined where the request did not come through a connection. */
+  readonly tickets?: RequestTickets | undefined;
 }
 
 /**
@@ -107,7 +110,11 @@ export class Dispatcher {
    * Throws `malformed`, `unsupported_version` or `unauthorized` for what no response can answer: the
    * connection is to be closed then, as Kafka does.
    */
-  async respond(frame: Uint8Array, peer: KafkaPeer): Promise<Uint8Array | null> {
+  async respond(
+    frame: Uint8Array,
+    peer: KafkaPeer,
+    tickets?: RequestTickets,
+  ): Promise<Uint8Array | null> {
     if (peer.login.takesBareMessages) return bareFrame(await peer.login.answer(frame));
     const reader = new WireReader(frame, limits.clientFrameValues);
     const header = readRequestHeader(reader);
@@ -123,7 +130,7 @@ export class Dispatcher {
       throw new TrilogError("unsupported_version", `Cannot answer Kafka client: ${state}`);
     }
     if (!openApis.includes(name)) requireLogin(peer);
-    return await this.carryOut(name, header, reader, peer);
+    return await this.carryOut(name, header, reader, peer, tickets);
   }
 
   private async carryOut(
@@ -131,11 +138,13 @@ export class Dispatcher {
     header: RequestHeader,
     reader: WireReader,
     peer: KafkaPeer,
+    tickets: RequestTickets | undefined,
   ): Promise<Uint8Array | null> {
     const { clientId, request } = readRequestBody(reader, name, header.version);
     const handler = this.handlers[name] as Handler<ApiName>;
     const spent: Uint8Array[] = [];
-    const response = await handler(request, { version: header.version, clientId, peer, spent });
+    const context = { version: header.version, clientId, peer, spent, tickets };
+    const response = await handler(request, context);
     const frame = response === null ? null : writeResponse(name, header, response);
     spent.forEach(releaseBuffer);
     return frame;

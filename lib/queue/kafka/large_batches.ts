@@ -9,6 +9,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { KeyedMutex } from "../../base/keyed_mutex.ts";
 import { type BatchHeader, readBatchHeader } from "../batch/batch_header.ts";
 import { divideBatch, isDivisible } from "../batch/division.ts";
+import type { BatchTicket } from "../broker/batch_tickets.ts";
 import { appendChecked, checkBatch, requireKeys } from "../broker/producing.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import type { KafkaPeer } from "./dispatcher.ts";
@@ -37,17 +38,18 @@ export class LargeBatches {
     partition: ServedPartition,
     batch: Uint8Array,
     signal: AbortSignal | null,
+    ticket: BatchTicket | null = null,
   ): Promise<Answer> {
     const { groupId } = partition;
     const divide = () => this.divide(partition, batch, signal);
     if (this.lanes.get(peer)?.has(groupId) !== true) {
       const header = checkUndivided(partition, batch);
-      if (header !== null) return await append(partition, batch, header);
+      if (header !== null) return await append(partition, batch, header, ticket);
       return await this.inLane(peer, groupId, divide);
     }
     return await this.inLane(peer, groupId, () => {
       const header = checkUndivided(partition, batch);
-      return header === null ? divide() : append(partition, batch, header);
+      return header === null ? divide() : append(partition, batch, header, ticket);
     });
   }
 
@@ -101,6 +103,7 @@ function append(
   partition: ServedPartition,
   batch: Uint8Array,
   header: BatchHeader,
+  ticket: BatchTicket | null = null,
 ): Promise<Answer> {
-  return appendChecked(partition, { batch, acks: "quorum" }, header);
+  return appendChecked(partition, { batch, acks: "quorum" }, header, ticket);
 }

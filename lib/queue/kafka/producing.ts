@@ -5,8 +5,9 @@
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { producerOf } from "../batch/batch_header.ts";
+import { type BatchHeader, producerOf } from "../batch/batch_header.ts";
 import { batchOfMessageSet, isMessageSet } from "../batch/message_set.ts";
+import type { BatchTicket } from "../broker/batch_tickets.ts";
 import { WithoutKeys } from "../broker/producing.ts";
 import type { ServedPartition } from "../broker/served_partition.ts";
 import { type Handler, type RequestContext, requireRight } from "./dispatcher.ts";
@@ -21,6 +22,8 @@ import { obeyTopic } from "./topic_rules.ts";
 
 /** Of the messages for which a batch is refused, so many are named. */
 const MOST_NAMED = 1_000;
+/** The highest version of Produce that kafkajs sends. */
+const LAST_KAFKAJS_VERSION = 7;
 
 export type PartitionResponse = KafkaResponse<
   "Produce"
@@ -93,7 +96,8 @@ async function append(
     const nowMs = host.clock.wallMs();
     const batch = isMessageSet(records) ? batchOfMessageSet(records, nowMs) : records;
     const logAppendTimeMs = obeyTopic(configs, topic, batch, nowMs);
-    const stored = batches.produce(context.peer, partition, batch, signal);
+    const ticket = batchTicketOf(context, partition);
+    const stored = batches.produce(context.peer, partition, batch, signal, ticket);
     partition.trace.sent(producerOf(batch), context.clientId ?? "", context.peer.host);
     const { baseOffset } = await stored;
     return {
@@ -110,6 +114,23 @@ async function append(
       .map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: "It has no key." }));
     return { index, errorCode: kafkaErrorOf(thrown), errorMessage, recordErrors, baseOffset: -1 };
   }
+}
+
+/**
+ * kafkajs partitions the messages of a call anew when it retries, so a rejection in one partition would
+ * lose or duplicate messages without a key. It never names its software, and its versions are old.
+ */
+function batchTicketOf(
+  { tickets, version }: RequestContext,
+  { groupId }: ServedPartition,
+): BatchTicket | null {
+  if (tickets === undefined) return null;
+  const subjectOf = ({ producerId }: BatchHeader) => `batch ${groupId} ${producerId}`;
+  return {
+    isRetrySafe: tickets.hasClientName || version > LAST_KAFKAJS_VERSION,
+    present: (header) => tickets.present(subjectOf(header), `${header.baseSequence}`),
+    grant: (header, ticket) => tickets.grant(subjectOf(header), ticket, `${header.baseSequence}`),
+  };
 }
 
 function findName(

@@ -14,11 +14,13 @@ import {
   endTransactionMethod,
   HOMES,
   LONGEST_TRANSACTION_MS,
+  type RequestOf,
   takePartMethod,
   type TransactionalId,
   transactionalIdsMethod,
 } from "../protocol/mod.ts";
-import type { Handler, Handlers, KafkaPeer } from "./dispatcher.ts";
+import { subjectOfId, withTicket } from "./coordinator_tickets.ts";
+import type { Handler, Handlers, KafkaPeer, RequestContext } from "./dispatcher.ts";
 import { kafkaError, type KafkaErrorCode, KafkaRefusal } from "./error_codes.ts";
 import {
   askFor,
@@ -39,16 +41,24 @@ export function transactionHandlers(host: GroupsHost & KafkaHost): Handlers {
   return {
     InitProducerId: initProducerIdHandler(host),
     AddPartitionsToTxn: addPartitionsHandler(host),
-    AddOffsetsToTxn: async ({ transactionalId: id, groupId, ...producer }, { peer, version }) => {
+    AddOffsetsToTxn: async ({ transactionalId: id, groupId, ...producer }, context) => {
       const group = storedGroupName(groupId);
       if (group === null) return { errorCode: kafkaError.invalidGroupId };
       const request = { id, ...producer, partitions: [], groups: [group] };
-      const answer = askFor(host, peer, homeOf(id), takePartMethod, request, CLOSING_MS);
-      return { errorCode: await codeOf(answer, version >= 2) };
+      return { errorCode: await addParticipants(host, context, request) };
     },
-    EndTxn: async ({ transactionalId: id, committed: commit, ...producer }, { peer, version }) => {
+    EndTxn: async ({ transactionalId: id, committed: commit, ...producer }, context) => {
+      const { peer, version } = context;
       const request = { id, ...producer, commit, renew: false };
-      const answer = askFor(host, peer, homeOf(id), endTransactionMethod, request);
+      const forward = (ticket: string | null) =>
+        askFor(host, peer, homeOf(id), endTransactionMethod, { ...request, ticket });
+      const answer = withTicket(
+        host,
+        context,
+        subjectOfId(id),
+        commit ? "commit" : "abort",
+        forward,
+      );
       return { errorCode: await codeOf(answer, version >= 2) };
     },
     DescribeTransactions: async ({ transactionalIds }, { peer }) => ({
@@ -58,6 +68,19 @@ export function transactionHandlers(host: GroupsHost & KafkaHost): Handlers {
     }),
     ListTransactions: listHandler(host),
   };
+}
+
+function addParticipants(
+  host: GroupsHost,
+  context: RequestContext,
+  request: Omit<RequestOf<typeof takePartMethod>, "groupId" | "epoch" | "asker">,
+): Promise<KafkaErrorCode> {
+  const { peer, version } = context;
+  const { id, groups } = request;
+  const forward = (ticket: string | null) =>
+    askFor(host, peer, homeOf(id), takePartMethod, { ...request, ticket }, CLOSING_MS);
+  const operation = groups.length > 0 ? "add offsets" : "add partitions";
+  return codeOf(withTicket(host, context, subjectOfId(id), operation, forward), version >= 2);
 }
 
 function codeOf(answer: Promise<unknown>, knowsFenced: boolean): Promise<KafkaErrorCode> {
@@ -108,7 +131,7 @@ function newProducerId(random: Random): number {
 }
 
 function addPartitionsHandler(host: GroupsHost): Handler<"AddPartitionsToTxn"> {
-  return async (request, { peer, version }) => {
+  return async (request, context) => {
     const { v3AndBelowTransactionalId: id, v3AndBelowTopics: topics } = request;
     const { v3AndBelowProducerId: producerId, v3AndBelowProducerEpoch: producerEpoch } = request;
     const answerWith = (codeFor: (topic: string) => KafkaErrorCode) => ({
@@ -119,7 +142,7 @@ function addPartitionsHandler(host: GroupsHost): Handler<"AddPartitionsToTxn"> {
         }),
       })),
     });
-    const isRefused = (topic: string) => !peer.allows("produce", topic);
+    const isRefused = (topic: string) => !context.peer.allows("produce", topic);
     if (topics.some(({ name }) => isRefused(name))) {
       const { topicAuthorizationFailed, operationNotAttempted } = kafkaError;
       return answerWith((name) =>
@@ -130,8 +153,7 @@ function addPartitionsHandler(host: GroupsHost): Handler<"AddPartitionsToTxn"> {
       partitions.map((partition) => ({ topic, partition }))
     );
     const wanted = { id, producerId, producerEpoch, partitions, groups: [] };
-    const answer = askFor(host, peer, homeOf(id), takePartMethod, wanted, CLOSING_MS);
-    const code = await codeOf(answer, version >= 2);
+    const code = await addParticipants(host, context, wanted);
     return answerWith(() => code);
   };
 }

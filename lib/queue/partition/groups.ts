@@ -6,6 +6,7 @@
 
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/msgpack.ts";
 import type { CommandOf, GroupResult } from "./commands.ts";
@@ -20,13 +21,15 @@ const storedFence = t.record({
   /** What a Kafka client remarked on its offset; null for other offsets. */
   metadata: t.nullable(t.text),
   leaderEpoch: t.since(2, t.nullable(t.whole), null),
+  /** The log index of the entry that supplied the offset; 0 where none was recorded. */
+  index: t.since(THIRD_LEVEL, t.whole, 0),
 });
 /** Offsets had no metadata at first. */
 const storedFences = t.list(t.grown(storedFence, { fields: 5, added: [null] }));
 type Fence = Omit<t.Decoded<typeof storedFence>, "group">;
 
 /** A committed offset and the generation that claimed the partition last. */
-export type KeptOffset = Omit<Fence, "fresh">;
+export type KeptOffset = Omit<Fence, "fresh" | "index">;
 
 const NO_REMARKS = { metadata: null, leaderEpoch: null } as const;
 
@@ -85,7 +88,8 @@ export class GroupTable {
     const offset = fence?.offset ?? null;
     const fresh = fence?.generation === generation && fence.fresh;
     const { metadata, leaderEpoch } = fence ?? NO_REMARKS;
-    this.groups.set(group, { generation, member, offset, fresh, metadata, leaderEpoch });
+    const index = fence?.index ?? 0;
+    this.groups.set(group, { generation, member, offset, fresh, metadata, leaderEpoch, index });
     return { offset };
   }
 
@@ -98,6 +102,7 @@ export class GroupTable {
   commit(
     { group, generation, member, offset }: CommandOf<"commit">,
     endOffset: number,
+    index = 0,
   ): GroupResult {
     const fence = this.groups.get(group);
     if (fence === undefined || fence.generation !== generation || fence.member !== member) {
@@ -112,22 +117,32 @@ export class GroupTable {
     if (fence.fresh && fence.offset !== null && offset < fence.offset) {
       return { offset: fence.offset };
     }
-    this.groups.set(group, { generation, member, offset, fresh: true, ...NO_REMARKS });
+    this.groups.set(group, { generation, member, offset, fresh: true, ...NO_REMARKS, index });
     return { offset };
   }
 
   /** Claims and stores whatever offset it is; throws `fenced` as {@link claim} does. */
-  keep({ offset, metadata, leaderEpoch, ...claimant }: CommandOf<"keep_offset">): GroupResult {
+  keep(
+    { offset, metadata, leaderEpoch, ...claimant }: CommandOf<"keep_offset">,
+    index = 0,
+  ): GroupResult {
     this.claim(claimant);
     const { group, generation, member } = claimant;
-    this.groups.set(group, { generation, member, offset, fresh: false, metadata, leaderEpoch });
+    const kept = { offset, metadata, leaderEpoch, index };
+    this.groups.set(group, { generation, member, ...kept, fresh: false });
     return { offset };
   }
 
-  /** An offset that was held back counts now, whoever has claimed the partition since. */
-  settle(group: string, kept: Pick<KeptOffset, "offset" | "metadata" | "leaderEpoch">): void {
+  /**
+   * Applies the offset of a committed transaction, whoever has claimed the partition since. Commits
+   * arrive in any order, so an offset that a later entry supplied stays. An offset that was held
+   * below level 3 has no index and always applies.
+   */
+  settle(group: string, kept: Pick<Fence, "offset" | "metadata" | "leaderEpoch" | "index">): void {
     const fence = this.groups.get(group);
-    if (fence !== undefined) this.groups.set(group, { ...fence, ...kept, fresh: false });
+    if (fence === undefined) return;
+    if (kept.index !== 0 && kept.index < fence.index) return;
+    this.groups.set(group, { ...fence, ...kept, fresh: false });
   }
 
   /** Whether there was such a group that was last claimed before generation `below`. */

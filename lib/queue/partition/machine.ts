@@ -84,7 +84,14 @@ export class PartitionMachine implements StateMachine {
 
   get transactions(): Pick<
     Transactions,
-    "open" | "of" | "knows" | "requireEpoch" | "isAborted" | "hasAborted"
+    | "open"
+    | "of"
+    | "knows"
+    | "requireEpoch"
+    | "isAborted"
+    | "hasAborted"
+    | "lastAbortOf"
+    | "followsAbort"
   > {
     return this.known;
   }
@@ -169,6 +176,15 @@ export class PartitionMachine implements StateMachine {
 
   knowsProducer(producerId: number): boolean {
     return this.producers.has(producerId);
+  }
+
+  /**
+   * Whether a batch opens a transaction with a sequence number from before the last abort. Clients
+   * reuse the numbers of batches whose acknowledgement they missed, so this batch is no duplicate.
+   */
+  reusesSequence(header: BatchHeader): boolean {
+    return header.isTransactional && this.known.of(header.producerId) === undefined &&
+      this.known.followsAbort(header) && this.producers.remembersSequence(header);
   }
 
   /** Producers whose sequences are remembered; those of single requests are none. */
@@ -321,7 +337,9 @@ export class PartitionMachine implements StateMachine {
     this.known.requireEpoch(header);
     const senders = this.senderTable(header);
     const named = header.producerId !== NO_PRODUCER;
-    const repeated = named ? senders.check(header, timeMs) : null;
+    const isReused = this.reusesSequence(header);
+    if (isReused) this.producers.forgetProducer(header.producerId);
+    const repeated = named && !isReused ? senders.check(header, timeMs) : null;
     if (repeated !== null) {
       return { baseOffset: repeated.baseOffset, timeMs: repeated.timeMs, duplicate: true };
     }
@@ -373,15 +391,15 @@ export class PartitionMachine implements StateMachine {
       case "stamp":
         return this.backups.expirePins(context.timeMs);
       case "close":
-        return this.close(command, context.timeMs);
+        return this.close(command, context);
     }
   }
 
-  private close({ ended, beganAt }: CommandOf<"close">, timeMs: number): void {
+  private close({ ended, beganAt }: CommandOf<"close">, context: ApplyContext): void {
     for (const one of ended) {
       const firstOffset = this.known.of(one.producerId)?.firstOffset;
       if (beganAt !== null && firstOffset !== beganAt) continue;
-      this.known.close(one, this.endOffset, timeMs);
+      this.known.close(one, this.endOffset, context.timeMs, levelOf(context));
       if (this.known.of(one.producerId) === undefined) this.producers.release(one.producerId);
     }
   }

@@ -23,19 +23,23 @@ export interface PositionTables {
   readonly consumers: ConsumerTable;
 }
 
-/** Moves a group or a consumer in a partition that has these offsets; throws the refusal. */
+/**
+ * Moves a group or a consumer in a partition that has these offsets; throws the refusal. A committed
+ * offset records `index`, the log index of the command.
+ */
 export function changePosition(
   { groups, consumers }: PositionTables,
   command: PositionCommand,
   offsets: OffsetBounds,
+  index = 0,
 ): Packable {
   switch (command.kind) {
     case "claim":
       return groupAnswer.encode(groups.claim(command));
     case "commit":
-      return groupAnswer.encode(groups.commit(command, offsets.endOffset));
+      return groupAnswer.encode(groups.commit(command, offsets.endOffset, index));
     case "keep_offset":
-      return groupAnswer.encode(groups.keep(command));
+      return groupAnswer.encode(groups.keep(command, index));
     case "delete_group":
       return deletedAnswer.encode({ existed: groups.delete(command.group, command.below) });
     case "dequeue":

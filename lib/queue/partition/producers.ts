@@ -107,13 +107,24 @@ export class ProducerTable {
     throw outOfOrder(producerId, baseSequence, expected);
   }
 
+  /** Whether a remembered batch of the same epoch starts at the sequence number of this one. */
+  remembersSequence({ producerId, producerEpoch, baseSequence }: BatchHeader): boolean {
+    const producer = this.producerOf(producerId);
+    return producer?.epoch === producerEpoch &&
+      producer.batches.some((batch) => batch.baseSequence === baseSequence);
+  }
+
+  forgetProducer(producerId: number): void {
+    for (const table of [this.single, this.continuing, this.held]) table.delete(producerId);
+  }
+
   /** Remembers a batch that `check` accepted, and forgets the producers whose time is over. */
   accept(header: BatchHeader, baseOffset: number, timeMs: number): void {
     const { producerId, producerEpoch: epoch, baseSequence, count, isTransactional } = header;
     const batch: RememberedBatch = { baseSequence, count, baseOffset, timeMs };
     const known = this.producerOf(producerId);
     const isHeld = isTransactional || this.held.has(producerId);
-    for (const table of [this.single, this.continuing, this.held]) table.delete(producerId);
+    this.forgetProducer(producerId);
     const earlier = known?.epoch === epoch ? known.batches : [];
     const batches = [...earlier, batch].slice(-limits.producerInflight);
     const isSingle = known === undefined || this.isOfFirstRelease;

@@ -13,6 +13,7 @@
 import { firstPlace } from "../../base/binary_search.ts";
 import * as t from "../../base/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mixOf } from "../../base/mix.ts";
 import type { Packable } from "../../base/msgpack.ts";
@@ -41,6 +42,8 @@ const decided = t.record({
   committedTo: t.whole,
   /** Stamp of the last `close`. */
   timeMs: t.whole,
+  /** The `index` of the last decision to abort in this epoch; 0 without one, and below level 3. */
+  abortIndex: t.since(THIRD_LEVEL, t.whole, 0),
 });
 type Decided = t.Decoded<typeof decided>;
 
@@ -96,6 +99,18 @@ export class Transactions {
     if (known !== undefined) requirePresent(producerId, producerEpoch, known.producerEpoch);
   }
 
+  /** Identifies the last abort in the epoch of a batch; 0 where there was none. */
+  lastAbortOf({ producerId, producerEpoch }: BatchHeader): number {
+    const known = this.decisions.get(producerId);
+    return known?.producerEpoch === producerEpoch ? known.abortIndex : 0;
+  }
+
+  /** Whether the last transaction that ended here in the epoch of a batch was aborted. */
+  followsAbort(header: BatchHeader): boolean {
+    const abortIndex = this.lastAbortOf(header);
+    return abortIndex !== 0 && abortIndex === this.decisions.get(header.producerId)!.index;
+  }
+
   /** Notes a batch of a transaction, stamped `timeMs`. */
   take({ producerId, producerEpoch }: BatchHeader, firstOffset: number, timeMs: number): void {
     if (this.opened.has(producerId)) return;
@@ -111,7 +126,7 @@ export class Transactions {
   }
 
   /** Ends a producer's transaction, stamped `timeMs`, when the partition ends at `endOffset`. */
-  close(ended: EndedTransaction, endOffset: number, timeMs: number): void {
+  close(ended: EndedTransaction, endOffset: number, timeMs: number, level: number): void {
     if (this.knows(ended)) return;
     const { producerId, producerEpoch, decision: { term, index }, commit } = ended;
     const before = this.decisions.get(producerId);
@@ -121,6 +136,10 @@ export class Transactions {
     if (ends) this.opened.delete(producerId);
     const committedTo = ends && commit ? endOffset : before?.committedTo ?? endOffset;
     if (ends && !commit) this.abort(producerId, present.firstOffset, endOffset, committedTo);
+    const earlierAbort = before !== undefined && before.producerEpoch >= producerEpoch
+      ? before.abortIndex
+      : 0;
+    const abortIndex = !commit && level >= THIRD_LEVEL ? index : earlierAbort;
     this.decisions.delete(producerId);
     this.decisions.set(producerId, {
       producerId,
@@ -129,6 +148,7 @@ export class Transactions {
       index,
       committedTo,
       timeMs,
+      abortIndex,
     });
     this.note(producerId, term, index, Number(commit), Number(ends));
     this.forgetDecisions(timeMs);

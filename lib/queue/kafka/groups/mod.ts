@@ -6,6 +6,7 @@ import { limits } from "../../../base/limits.ts";
 import { partitionOfKey } from "../../batch/murmur2.ts";
 import { shownGroupName, storedGroupName } from "../../protocol/group_names.ts";
 import { deleteGroupMethod, kafkaGroupsMethod, type KafkaGroupView } from "../../protocol/mod.ts";
+import { grantTicketInAdvance } from "../coordinator_tickets.ts";
 import type { Handler, Handlers, KafkaPeer, RequestContext } from "../dispatcher.ts";
 import { kafkaError } from "../error_codes.ts";
 import { forParts } from "../parts.ts";
@@ -60,18 +61,24 @@ export function listedBy(group: string, alive: readonly LivingNode[]): LivingNod
 
 /** From this version on a client asks for several groups at once. */
 const SEVERAL_FROM = 4;
+/** The key type of a transactional id. */
+const TRANSACTION_KEY = 1;
 
 /**
  * Every broker coordinates every group. A client is sent to the one that lists the group; where that may
  * be dead, the one that is asked names itself.
  */
 function findCoordinatorHandler(host: GroupsHost): Handler<"FindCoordinator"> {
-  const coordinators = async (keys: readonly string[], { origin }: KafkaPeer) => {
+  const coordinators = async (keys: readonly string[], { origin }: KafkaPeer, isSelf = false) => {
     try {
       const { self, alive } = await host.nodes(origin);
       return keys.map((key) => {
         const listing = alive.length > 0 ? listedBy(storedGroupName(key) ?? "", alive) : null;
-        return { key, errorCode: kafkaError.none, ...(listing?.isConnected ? listing : self) };
+        return {
+          key,
+          errorCode: kafkaError.none,
+          ...(listing?.isConnected && !isSelf ? listing : self),
+        };
       });
     } catch (thrown) {
       const errorMessage = toTrilogError(thrown).message;
@@ -80,9 +87,12 @@ function findCoordinatorHandler(host: GroupsHost): Handler<"FindCoordinator"> {
       return keys.map((key) => ({ key, errorCode, errorMessage, ...nowhere }));
     }
   };
-  return async ({ key, coordinatorKeys }, { version, peer }) => {
-    if (version < SEVERAL_FROM) return (await coordinators([key], peer))[0];
-    return { coordinators: await coordinators(coordinatorKeys, peer) };
+  return async ({ key, keyType, coordinatorKeys }, context) => {
+    const { version, peer } = context;
+    if (version >= SEVERAL_FROM) return { coordinators: await coordinators(coordinatorKeys, peer) };
+    const holdsTicket = keyType === TRANSACTION_KEY &&
+      await grantTicketInAdvance(host, context, key);
+    return (await coordinators([key], peer, holdsTicket))[0];
   };
 }
 

@@ -137,7 +137,10 @@ export async function standingsOf(
     const grants = await host.consumers.grants(groupId, memberId, context);
     return (topic, partition) => {
       const grant = grants.get(`${topic}/${partition}`);
-      if (grant === undefined) return { errorCode: kafkaError.staleMemberEpoch };
+      // An epoch from before the grant names an earlier assignment, and another member may have owned
+      // the partition since (KIP-1251).
+      const isStale = grant === undefined || generationId < grant.generation;
+      if (isStale) return { errorCode: kafkaError.staleMemberEpoch };
       return { generation: grant.generation, born: grant.born, member: memberId };
     };
   } catch (thrown) {

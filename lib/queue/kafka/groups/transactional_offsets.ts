@@ -1,10 +1,11 @@
 /** Offsets that count when a transaction of the client is committed. */
 
 import { utf8 } from "../../../base/bytes.ts";
-import { errorFromWire, type WireError } from "../../../base/errors.ts";
+import { errorFromWire, toTrilogError, type WireError } from "../../../base/errors.ts";
 import { isValidName, limits } from "../../../base/limits.ts";
 import { homeOf } from "../../client/homes.ts";
 import { keepOffsetsMethod, type TransactionalOffset } from "../../protocol/mod.ts";
+import { TicketRejected, usesTickets, withTicket } from "../coordinator_tickets.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import { kafkaError, type KafkaErrorCode } from "../error_codes.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
@@ -38,7 +39,8 @@ export function transactionalOffsetsHandler(host: CommitsHost): Handler<"TxnOffs
       name: topic.name,
       partitions: await askedOf(host, request.groupId, topic, common, context),
     })));
-    await keep(host, request, topics.flatMap(({ partitions }) => partitions), context);
+    const memberId = common !== null && usesTickets(host) ? request.memberId : null;
+    await keep(host, request, memberId, topics.flatMap(({ partitions }) => partitions), context);
     return { topics };
   };
 }
@@ -65,7 +67,7 @@ async function askedOf(
         return refused(kafkaError.offsetMetadataTooLarge);
       }
       if (groupId === undefined) return refused(kafkaError.unknownTopicOrPartition);
-      if ("errorCode" in own) return refused(own.errorCode);
+      if ("errorCode" in own) return refused(forProducers(own.errorCode));
       const { generation, born, member = "" } = own;
       const place = { topic, partition: partitionIndex, groupId };
       const offset = committedOffset < 0 ? null : committedOffset;
@@ -76,6 +78,11 @@ async function askedOf(
   } catch (thrown) {
     return refuse(partitionError(thrown));
   }
+}
+
+/** Producers do not know the code for a stale member epoch, so Kafka answers them with this one. */
+function forProducers(errorCode: KafkaErrorCode): KafkaErrorCode {
+  return errorCode === kafkaError.staleMemberEpoch ? kafkaError.illegalGeneration : errorCode;
 }
 
 /** Earlier clients do not say from which member of the group offsets are. */
@@ -89,23 +96,38 @@ async function standingOfAny(host: GroupsHost, group: string, topic: string): Pr
 async function keep(
   host: GroupsHost,
   { groupId: group, producerId, producerEpoch }: Request,
+  memberId: string | null,
   asked: readonly Asked[],
-  { peer, version }: RequestContext,
+  context: RequestContext,
 ): Promise<void> {
   const kept = asked.filter(({ offset }) => offset !== null);
   if (kept.length === 0) return;
   const offsets = kept.map(({ offset }) => offset!);
-  const request = { producerId, producerEpoch, group, offsets };
+  const request = { producerId, producerEpoch, group, offsets, memberId };
+  const home = homeOf(group);
+  // A retry may list the same offsets in another order.
+  const operation = `${offsets.reduce((sum, { offset }) => sum + (offset ?? 0), 0)} ${group}`;
+  const forward = (ticket: string | null) =>
+    askFor(host, context.peer, home, keepOffsetsMethod, { ...request, ticket });
   try {
-    const answer = await askFor(host, peer, homeOf(group), keepOffsetsMethod, request);
+    const subject = `offsets ${home} ${producerId}`;
+    const answer = await withTicket(host, context, subject, operation, forward);
     for (const [at, wire] of answer.errors.entries()) {
       if (wire === null) continue;
       kept[at].errorCode = partitionError(errorFromWire(wire as unknown as WireError));
     }
   } catch (thrown) {
-    const code = transactionErrorOf(thrown, version >= MEMBERS_FROM);
-    const isTemporary = code === kafkaError.concurrentTransactions;
-    const errorCode = isTemporary ? kafkaError.coordinatorLoadInProgress : code;
+    const errorCode = errorCodeOf(thrown, context.version);
     for (const one of kept) one.errorCode = errorCode;
   }
+}
+
+function errorCodeOf(thrown: unknown, version: number): KafkaErrorCode {
+  // kafkajs, which sends the older versions, retries this request after no other code.
+  if (thrown instanceof TicketRejected && version < MEMBERS_FROM) {
+    return kafkaError.unknownTopicOrPartition;
+  }
+  if (toTrilogError(thrown).code === "fenced") return kafkaError.illegalGeneration;
+  const code = transactionErrorOf(thrown, version >= MEMBERS_FROM);
+  return code === kafkaError.concurrentTransactions ? kafkaError.coordinatorLoadInProgress : code;
 }

@@ -99,6 +99,22 @@ Deno.test("a partition moves once its consumer has committed and released it", a
   assertEquals((await first.reconcile()).length, 6);
 });
 
+Deno.test("a commit under the epoch of an earlier assignment is rejected", async () => {
+  using world = await GroupsWorld.start();
+  const first = new JavaConsumer(world, "a");
+  await first.reconcile();
+  const stale = { groupId: "g", memberId: "a", generationId: first.epoch };
+  const second = new JavaConsumer(world, "b");
+  await second.reconcile();
+  const [kept] = await first.reconcile();
+  const [moved] = await second.reconcile();
+  await second.beat(-1);
+  assertEquals((await first.reconcile()).length, 6);
+  assertEquals(await world.commit(stale, moved, 10, ""), kafkaError.staleMemberEpoch);
+  assertEquals(await world.commit(stale, kept, 10, ""), kafkaError.none, "it never moved");
+  assertEquals(await first.commit(moved, 10), kafkaError.none);
+});
+
 Deno.test("a consumer that was expelled, or replaced under its instance, is told so", async () => {
   using world = await GroupsWorld.start();
   const first = new JavaConsumer(world, "a", { instanceId: "place" });

@@ -1,0 +1,89 @@
+/** Mutants of the checks that keep delayed requests and stale offsets out of transactions. */
+
+import type { Mutant } from "./mutant.ts";
+
+const TICKETS = "tests/queue/transactions/tickets_test.ts";
+const OFFSETS = "tests/queue/transactions/offsets_test.ts";
+
+export const ticketMutants: readonly Mutant[] = [
+  {
+    name: "late-end-accepted",
+    file: "lib/queue/groups/transactions.ts",
+    find: "if (ticket !== null && ticket !== ticketOf(known)) throw staleTicket(id);",
+    put: "",
+    breaks: "A delayed EndTxn commits or aborts the first half of the next transaction.",
+    killers: [TICKETS],
+  },
+  {
+    name: "late-add-accepted",
+    file: "lib/queue/groups/transactions.ts",
+    find: "if (ticket !== null && !mayJoin(known, ticket)) throw staleTicket(id);",
+    put: "",
+    breaks: "A delayed AddPartitionsToTxn opens a transaction whose timeout fences the producer.",
+    killers: [TICKETS],
+  },
+  {
+    name: "late-offsets-accepted",
+    file: "lib/queue/groups/machine.ts",
+    find: "if (ticket !== null) this.heldOffsets.requireTicket(producer, ticket);",
+    put: "",
+    breaks: "A delayed TxnOffsetCommit replaces the offsets of the next transaction.",
+    killers: [TICKETS],
+  },
+  {
+    name: "late-batch-accepted",
+    file: "lib/queue/broker/batch_tickets.ts",
+    find: "if (ticket.present(header) === current) return;",
+    put: "return;",
+    breaks: "A delayed batch of an aborted transaction is committed with the next one.",
+    killers: [TICKETS],
+  },
+  {
+    name: "queued-request-uses-new-ticket",
+    file: "lib/queue/kafka/tickets.ts",
+    find: "requestNumber <= responses && ",
+    put: "",
+    breaks: "A delayed request passes for the retry of the one that waited before it.",
+    killers: [TICKETS],
+  },
+  {
+    name: "reused-sequence-is-a-duplicate",
+    file: "lib/queue/partition/machine.ts",
+    find: "const isReused = this.reusesSequence(header);",
+    put: "const isReused = false;",
+    breaks: "A producer that reuses sequence numbers after an abort cannot continue.",
+    killers: [TICKETS],
+  },
+  {
+    name: "duplicate-of-earlier-transaction-acknowledged",
+    file: "lib/queue/broker/batch_tickets.ts",
+    find: "if (originalOffset < firstOffset) throw sequenceInUse(label, header);",
+    put: "",
+    breaks: "A batch is acknowledged and lost, because an earlier one had its sequence numbers.",
+    killers: [TICKETS],
+  },
+  {
+    name: "offsets-apply-in-commit-order",
+    file: "lib/queue/partition/groups.ts",
+    find: "if (kept.index !== 0 && kept.index < fence.index) return;",
+    put: "",
+    breaks: "A slow commit moves a group's offset back, so messages are processed twice.",
+    killers: [OFFSETS],
+  },
+  {
+    name: "stale-member-epoch-accepted",
+    file: "lib/queue/kafka/groups/offsets.ts",
+    find: " || generationId < grant.generation",
+    put: "",
+    breaks: "A consumer commits the offsets of an assignment that it has lost meanwhile.",
+    killers: [OFFSETS],
+  },
+  {
+    name: "replaced-member-holds-offsets",
+    file: "lib/queue/groups/machine.ts",
+    find: "if (memberId !== null) this.members.requireClassicMember(group, memberId);",
+    put: "",
+    breaks: "A static member commits offsets after another process has replaced it.",
+    killers: [OFFSETS],
+  },
+];
