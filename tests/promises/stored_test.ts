@@ -251,3 +251,15 @@ for (const data of ["server-clean", "server-hard"]) {
     });
   });
 }
+
+Deno.test(`the transactions, jobs, compacted topic and users in a backup of ${LEVEL_2_RELEASE} are restored`, async () => {
+  await withStored(LEVEL_2_RELEASE, async (folder, { server }) => {
+    const { run, asUser } = await startServer(folder, "new");
+    await eventually(
+      "the restore",
+      () => run(["cluster", "restore", join(folder, "server-backup")]),
+    );
+    assertEquals<unknown>(await answersOfServer(run), server);
+    assertEquals(await asUser(["consume", "paid"]), "first\nsecond\n");
+  });
+});
