@@ -9,10 +9,9 @@ import { rights } from "../../../lib/queue/protocol/mod.ts";
 import { fileRoutes } from "../../../lib/tools/dashboard/files.ts";
 import { OPERATIONS } from "../../../lib/tools/dashboard/operations.ts";
 import { METADATA_GROUP } from "../../../lib/tools/sim/deployment/machine.ts";
-import { readReadmeTable } from "../../readme_table.ts";
 import { type GrantText, SecuredCluster, UserSession } from "./secured_cluster.ts";
 import { DASHBOARD_FILES, dashboardOperation } from "./table/http.ts";
-import { documentedRows, PAGE, type Protocol, PROTOCOLS, TABLE, WRITE_PAGE } from "./table/mod.ts";
+import { type Protocol, PROTOCOLS, TABLE, WRITE_PAGE } from "./table/mod.ts";
 import { grantIn, type Row } from "./table/row.ts";
 
 /** The names of all operations, from the registries by which a running server dispatches. */
@@ -96,10 +95,3 @@ for (const protocol of PROTOCOLS) {
       assertEquals(violations, []);
     }));
 }
-
-Deno.test("permissions: docs/permissions.md shows the table", () => {
-  for (const protocol of PROTOCOLS) {
-    const outdated = `The page is outdated. Run: ${WRITE_PAGE}`;
-    assertEquals(readReadmeTable(protocol, PAGE), documentedRows(protocol), outdated);
-  }
-});

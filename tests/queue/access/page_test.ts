@@ -1,0 +1,12 @@
+/** The page docs/permissions.md against the table that the tests run. */
+
+import { assertEquals } from "@std/assert";
+import { readReadmeTable } from "../../readme_table.ts";
+import { documentedRows, PAGE, PROTOCOLS, WRITE_PAGE } from "./table/mod.ts";
+
+Deno.test("permissions: docs/permissions.md shows the table", () => {
+  for (const protocol of PROTOCOLS) {
+    const outdated = `The page is outdated. Run: ${WRITE_PAGE}`;
+    assertEquals(readReadmeTable(protocol, PAGE), documentedRows(protocol), outdated);
+  }
+});
