@@ -58,7 +58,7 @@ Deno.test("a survivor's log goes on in the next epoch, its offsets above all tha
   });
 });
 
-Deno.test("terms after a recovery are above those of elections that the survivor missed", async () => {
+Deno.test("terms after a recovery are above those that the survivor missed", async () => {
   await using cluster = await left();
   const termOf = () => cluster.partition("b1")!.replica.raft.term;
   const missedTerm = termOf() + 50;
