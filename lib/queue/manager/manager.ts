@@ -221,6 +221,7 @@ export class Manager {
       partitions: partitionStatuses(state, memory),
       tombstones: state.tombstones.size,
       heartbeatIntervalMs: this.liveness.settings.intervalMs,
+      closedTopics: [...state.restoredTopics.values()].filter(({ isOpen }) => !isOpen).length,
     };
   }
 

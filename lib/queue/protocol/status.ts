@@ -1,6 +1,7 @@
 /** PURE. The state of the whole cluster, for `cluster status` and for the HTTP API. */
 
 import * as t from "../../base/codec.ts";
+import { THIRD_LEVEL } from "../../base/levels.ts";
 import { questionMethod } from "./metadata.ts";
 import { type AnswerOf, partitionFields, serverFields } from "./method.ts";
 
@@ -68,5 +69,7 @@ export const clusterStatusMethod = questionMethod("manager.cluster_status", {
   tombstones: t.whole,
   /** Milliseconds from one heartbeat of a broker to the next. */
   heartbeatIntervalMs: t.whole,
+  /** How many topics are closed to clients because their restore has not finished. */
+  closedTopics: t.since(THIRD_LEVEL, t.whole, 0),
 });
 export type ClusterStatus = AnswerOf<typeof clusterStatusMethod>;

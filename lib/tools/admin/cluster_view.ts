@@ -2,6 +2,7 @@
 
 import {
   brokerState,
+  closedTopicsText,
   type ClusterState,
   clusterState,
   fewCopies,
@@ -120,8 +121,10 @@ function summary(status: ClusterStatus, stale: boolean): string {
   }
   const few = fewCopies(partitions);
   const growth = growthOf(status);
+  const closed = closedTopicsText(status);
   return [
     ...(growth === null ? [] : [growth.text]),
+    ...(closed === null ? [] : [closed]),
     ...someOf(managers.filter(isSilent), `${managers.length} managers SILENT`),
     brokersPart(status),
     partitionsPart(shownRows(status, false)),

@@ -11,6 +11,7 @@ import { counted, roundedDuration, roundedSize } from "../cli/units.ts";
 import {
   type BrokerState,
   brokerState,
+  closedTopicsText,
   fewCopies,
   isOfUsers,
   isSilent,
@@ -56,6 +57,7 @@ export function explainCluster(evidence: Evidence): Finding[] {
     ...fullDisks(evidence),
     ...tooFewBrokers(evidence),
     ...explainGrowth(evidence),
+    ...explainRestore(evidence),
     ...explainPartitions(evidence, evidence.status.partitions, new Set(told)),
     ...explainGroups(evidence),
     ...explainLags(evidence),
@@ -86,6 +88,21 @@ export function explainGrowth({ status, ageMs }: Evidence): Finding[] {
     ageMs,
     advice,
     command,
+  }];
+}
+
+/** The cluster cannot tell a restore that is running from one that was interrupted. */
+function explainRestore({ status, ageMs }: Evidence): Finding[] {
+  const text = closedTopicsText(status);
+  if (text === null) return [];
+  return [{
+    level: "busy",
+    subject: "cluster",
+    text,
+    fact: `${leaderName(status)}'s metadata show this`,
+    ageMs,
+    advice: "If the restore was interrupted, resume it with the same file, or add --abandon",
+    command: clientCommand(status, "cluster restore FILE"),
   }];
 }
 

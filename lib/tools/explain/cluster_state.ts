@@ -13,13 +13,14 @@ import {
   messagesBetween,
   type PartitionStatus,
 } from "../../queue/protocol/mod.ts";
+import { counted } from "../cli/units.ts";
 import { growthOf } from "./growth.ts";
 
 /** Where the cluster is; the words that scripts see, with the exit status of `cluster status`. */
 export const CLUSTER_STATES = {
   /** All is well. */
   healthy: 0,
-  /** Partitions move or start, or the cluster grows to three servers; nothing is wrong. */
+  /** Partitions move or start, the cluster grows to three servers, or a restore has not finished. */
   busy: 0,
   /** Something may be wrong: a broker that is late or slow. */
   suspect: 1,
@@ -74,6 +75,13 @@ export function fewCopies(
   return { copies, count, text: copies === 1 ? "one copy" : `${copies} copies` };
 }
 
+/** Says that an unfinished restore keeps topics closed, or returns null if none does. */
+export function closedTopicsText({ closedTopics }: ClusterStatus): string | null {
+  if (closedTopics === 0) return null;
+  const verb = closedTopics === 1 ? "is" : "are";
+  return `${counted(closedTopics, "topic")} ${verb} closed until a restore has finished`;
+}
+
 /** Whether a partition has messages of users; the others keep what consumer groups do. */
 export function isOfUsers({ topic }: Pick<PartitionStatus, "topic">): boolean {
   return topic !== HOMES_TOPIC;
@@ -102,7 +110,8 @@ export function clusterState(status: ClusterStatus, stale: boolean): ClusterStat
     partitions.includes("degraded");
   if (troubled) return "trouble";
   if (brokers.some((state) => state !== "alive")) return "suspect";
-  const isBusy = partitions.some((state) => state !== "ok") || growthOf(status) !== null;
+  const isBusy = partitions.some((state) => state !== "ok") || growthOf(status) !== null ||
+    status.closedTopics > 0;
   return isBusy ? "busy" : "healthy";
 }
 

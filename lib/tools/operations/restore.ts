@@ -12,7 +12,7 @@ import { printError, printResult, type ResultOutput } from "../cli/terminal.ts";
 import { counted } from "../cli/units.ts";
 import { countsText, warningLine } from "./backup.ts";
 import { clusterLevel } from "./managers_client.ts";
-import { withClient } from "./queue_client.ts";
+import { reportTrouble, withClient } from "./queue_client.ts";
 import { restoreDirectly } from "./restore_direct.ts";
 import { type CheckedBackup, checkRestorable } from "./restore_plan.ts";
 import { abandonRestore, ResumableRestore } from "./restore_resumable.ts";
@@ -44,7 +44,9 @@ async function restore(client: Client, backup: CheckedBackup, output: ResultOutp
   const progress = new Progress({ terminal, clock: systemClock, verb: "restored", silent: json });
   const level = await clusterLevel(client.managers);
   const resumable = level < THIRD_LEVEL ? null : new ResumableRestore(client, backup, progress);
-  await progress.during(() => resumable?.run() ?? restoreDirectly(client, backup, level, progress));
+  const notices = json ? null : reportTrouble(client, terminal);
+  await progress.during(() => resumable?.run() ?? restoreDirectly(client, backup, level, progress))
+    .finally(() => notices?.cancel());
   const counts = { topics: backup.topics.length, messages: backup.messages };
   await printResult(output, { file: backup.file, ...counts }, `${countsText(counts)} restored`);
   await resumable?.forget();

@@ -20,16 +20,24 @@ const MANAGER_MS = 30_000;
 const PATIENT_MS = 90_000;
 const CONCURRENT_STEPS = 16;
 
-/** Throws `topic_exists` if the cluster has topics of a backup, other than the `own` ones. */
+/**
+ * Throws `topic_exists` if the cluster has topics of a backup, other than the `own` ones.
+ * `closed` has the topics of all unfinished restores.
+ */
 export async function refuseExisting(
   client: Client,
   { topics }: BackupSummary,
   own: ReadonlySet<string> = new Set(),
+  closed: ReadonlySet<string> = new Set(),
 ): Promise<void> {
   const present = new Set((await client.refresh()).topics.map((topic) => topic.name));
   const both = topics.map(({ topic }) => topic).filter((one) => present.has(one) && !own.has(one));
   if (both.length === 0) return;
-  throw new TrilogError("topic_exists", `Cannot restore: the cluster has ${listed(both)} already`);
+  const advice = both.some((topic) => closed.has(topic))
+    ? ", from an unfinished restore of another file. Resume that one, or delete it with --abandon"
+    : "";
+  const reason = `the cluster has ${listed(both)} already${advice}`;
+  throw new TrilogError("topic_exists", `Cannot restore: ${reason}`);
 }
 
 export class ResumableRestore {
@@ -49,11 +57,12 @@ export class ResumableRestore {
   /** Resolves when the topics are open and the users are added. */
   async run(): Promise<void> {
     const { client, summary } = this;
-    const own = await topicsOfRestore(client, this.restoreId);
-    const closed = own.filter(({ isOpen }) => !isOpen).map(({ topic }) => topic);
+    const all = await restoredTopics(client);
+    const own = all.filter(({ restoreId }) => restoreId === this.restoreId);
+    const closed = closedAmong(own);
     // An earlier run has finished, and none of its topics was deleted since.
-    if (own.length > 0 && own.length - closed.length === summary.topics.length) return;
-    await refuseExisting(client, summary, new Set(closed));
+    if (own.length > 0 && own.length - closed.size === summary.topics.length) return;
+    await refuseExisting(client, summary, closed, closedAmong(all));
     if (summary.topics.length + summary.users.length + summary.workGroups === 0) return;
     let isStarted = own.length > 0;
     try {
@@ -152,7 +161,7 @@ export class ResumableRestore {
  * no other topics. Returns the names of the topics.
  */
 export async function abandonRestore(client: Client, restoreId: string): Promise<string[]> {
-  const own = await topicsOfRestore(client, restoreId);
+  const own = (await restoredTopics(client)).filter((one) => one.restoreId === restoreId);
   if (own.some(({ isOpen }) => isOpen)) {
     const reason = "it has finished, and its topics are open; `trilog topic delete` deletes them";
     throw new TrilogError("invalid_argument", `Cannot abandon the restore: ${reason}`);
@@ -181,9 +190,12 @@ async function unlessInUse(deletion: Promise<unknown>): Promise<void> {
   });
 }
 
-async function topicsOfRestore({ managers }: Client, id: string) {
-  const { topics } = await managers.request(protocol.restoredTopicsMethod, {}, MANAGER_MS);
-  return topics.filter(({ restoreId }) => restoreId === id);
+async function restoredTopics({ managers }: Client): Promise<readonly protocol.RestoredTopic[]> {
+  return (await managers.request(protocol.restoredTopicsMethod, {}, MANAGER_MS)).topics;
+}
+
+function closedAmong(topics: readonly protocol.RestoredTopic[]): Set<string> {
+  return new Set(topics.filter(({ isOpen }) => !isOpen).map(({ topic }) => topic));
 }
 
 /** Steps with the same key must reach the cluster in order. */

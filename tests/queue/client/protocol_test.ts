@@ -181,6 +181,7 @@ const samples: readonly Sample[] = [
     }],
     tombstones: 0,
     heartbeatIntervalMs: 1_000,
+    closedTopics: 0,
   }),
   sample(produceMethod, { ...where, batch: new Uint8Array([1, 2]), acks: "quorum" }, {
     baseOffset: 2 ** 52,

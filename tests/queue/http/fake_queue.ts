@@ -246,6 +246,7 @@ export class FakeQueue implements Queue {
         partitions: partitionStatuses(state, memory),
         tombstones: 0,
         heartbeatIntervalMs: 1_000,
+        closedTopics: 0,
       };
     });
   }

@@ -47,6 +47,7 @@ export function cluster(more: Partial<ClusterStatus> = {}): ClusterStatus {
     partitions: [partition()],
     tombstones: 0,
     heartbeatIntervalMs: 1_000,
+    closedTopics: 0,
     ...more,
   };
 }

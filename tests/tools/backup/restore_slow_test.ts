@@ -1,8 +1,11 @@
 /** Restores that are interrupted, abandoned, disturbed by clients, or large. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { saveWork, workGroups } from "../../../lib/queue/client/work_groups.ts";
 import * as protocol from "../../../lib/queue/protocol/mod.ts";
+import { statusLines } from "../../../lib/tools/admin/cluster_view.ts";
+import { explainCluster } from "../../../lib/tools/explain/cluster.ts";
+import { evidenceOf } from "../../../lib/tools/explain/evidence.ts";
 import { readBackup } from "../../../lib/tools/operations/backup_file.ts";
 import { RESTORE_LIMITS } from "../../../lib/tools/operations/restore_plan.ts";
 import { abandonRestore } from "../../../lib/tools/operations/restore_resumable.ts";
@@ -64,6 +67,19 @@ Deno.test("the topics of an unfinished restore are closed to clients and retenti
   assertEquals((await world.committed("readers", "t")).offset, 3);
 });
 
+Deno.test("a cluster is not HEALTHY while a restore keeps topics closed", async () => {
+  const world = await World.start(6);
+  const file = smallBackup();
+  const status = () => world.ask(protocol.clusterStatusMethod, { consistency: "linearizable" });
+  await interrupted(world, file);
+  await world.cluster.run(3_000);
+  const closed = "1 topic is closed until a restore has finished";
+  assertStringIncludes(statusLines(await status(), false, 200, null)[0], `BUSY: ${closed}`);
+  assertEquals(explainCluster(evidenceOf(await status())).map(({ text }) => text), [closed]);
+  await world.settle(world.startRestore(file).done);
+  assertEquals((await status()).closedTopics, 0);
+});
+
 Deno.test("a restore that died after it opened its topics changes nothing when it is repeated", async () => {
   const world = await World.start(2);
   const file = smallBackup();
@@ -111,7 +127,8 @@ Deno.test("a restore neither touches the topics of another one nor writes to an 
   const world = await World.start(4);
   await interrupted(world, smallBackup());
   const other = backupFile(topicPart("t"));
-  await rejectsWith("topic_exists", () => world.settle(world.startRestore(other).done));
+  const restore = () => world.settle(world.startRestore(other).done);
+  await rejectsWith("topic_exists", restore, "from an unfinished restore of another file");
   assertEquals(await world.settle(abandonRestore(world.client, restoreIdOfFile(other))), []);
   await world.createTopic("open");
   const request = { after: 0, batches: [batchPart("open", 0, "a").bytes], endOffset: 1 };
