@@ -44,6 +44,7 @@ export function startBroker(options: BrokerOptions & KafkaSettings): Broker {
       clusterId: () => directory.cluster,
       topicOf: (groupId) => broker.topicOf(groupId),
       served: (topic, partition) => broker.served(topic, partition),
+      leaveFirstLevel: (partition) => broker.leaveFirstLevel(partition),
       hasConnection: (replicaId) => peers.hasConnection(replicaId),
       allows: (principal, right, topic) => broker.access.allows(principal, right, topic),
     }),

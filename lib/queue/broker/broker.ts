@@ -72,7 +72,7 @@ import { advance, produce, restore } from "./producing.ts";
 import { releaseFor, releaseMethod } from "./rebuilding.ts";
 import { requireKnownState } from "./replica_start.ts";
 import { Retention } from "./retention.ts";
-import type { ServedPartition } from "./served_partition.ts";
+import { raiseLevel, type ServedPartition } from "./served_partition.ts";
 import { Reports } from "./reports.ts";
 import { Steering } from "./steering.ts";
 import { survey } from "./succession.ts";
@@ -298,6 +298,17 @@ export class Broker {
       if (offset !== null) partition.trace.fetched(offset, offset + 1, consumer, "the HTTP API");
       return answer;
     });
+  }
+
+  /**
+   * Raises a partition that is led here from level 1, if the cluster has a higher one. Partitions of a
+   * new cluster stay at level 1 until something needs the coordinator partitions.
+   */
+  async leaveFirstLevel(partition: ServedPartition): Promise<void> {
+    if (this.level < HOMES_SINCE || partition.replica.level >= HOMES_SINCE) return;
+    partition.requireLeader("raise the feature level of");
+    await this.positions.prepare();
+    await raiseLevel(partition, HOMES_SINCE);
   }
 
   private serveBackups(): void {

@@ -73,8 +73,10 @@ export function administrationHandlers(host: KafkaHost, view: ClusterView): Hand
     },
     DeleteRecords: async ({ topics }, context) => ({
       topics: await forPartitions(clock, topics, async ({ partitionIndex, offset }, { name }) => {
-        const [{ errorCode }, lowWatermark] = await resultOf(() => {
+        const [{ errorCode }, lowWatermark] = await resultOf(async () => {
           const partition = partitionFor(host, context, "admin", name, partitionIndex);
+          // At level 1 only whole batches can be deleted.
+          await host.leaveFirstLevel(partition);
           return deleteBefore(partition, offset === END ? partition.machine.endOffset : offset);
         }, -1);
         const act = `delete messages of ${name}/${partitionIndex}`;

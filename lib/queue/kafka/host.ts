@@ -47,6 +47,8 @@ export interface KafkaHost {
   topicOf(groupId: string): string | undefined;
   /** The replica here of a topic's partition; undefined where this broker has none. */
   served(topic: string, partition: number): ServedPartition | undefined;
+  /** Raises a partition that is led here from level 1, if the cluster has a higher one. */
+  leaveFirstLevel(partition: ServedPartition): Promise<void>;
   /** Whether this broker has a connection with the one of that replica id, in either direction. */
   hasConnection(replicaId: string): boolean;
 }

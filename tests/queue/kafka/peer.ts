@@ -68,6 +68,7 @@ export const HOST: KafkaHost = {
   clusterId: () => null,
   topicOf: () => undefined,
   served: () => undefined,
+  leaveFirstLevel: () => Promise.resolve(),
   hasConnection: () => true,
   allows: () => true,
 };

@@ -1,0 +1,19 @@
+/** DeleteRecords on a whole cluster, whose partitions follow its feature level. */
+
+import { assertEquals } from "@std/assert";
+import { KafkaCluster, TOPIC } from "../transactions/kafka_cluster.ts";
+
+Deno.test("a new cluster deletes records up to an offset inside a batch at the first request", async () => {
+  const cluster = await KafkaCluster.start();
+  const producer = cluster.time.program.client.producer();
+  const sent = Array.from({ length: 10 }, (_, at) => {
+    return producer.send(TOPIC, { value: String(at), partition: 0 });
+  });
+  await cluster.time.settle(Promise.all(sent));
+  const connection = await cluster.connect();
+  const topics = [{ name: TOPIC, partitions: [{ partitionIndex: 0, offset: 7 }] }];
+  const response = await connection.ask("DeleteRecords", 1, { topics, timeoutMs: 1_000 });
+  const [{ errorCode, lowWatermark }] = response.topics[0].partitions;
+  assertEquals({ errorCode, lowWatermark }, { errorCode: 0, lowWatermark: 7 });
+  assertEquals(await cluster.committed(), ["7", "8", "9"]);
+});
