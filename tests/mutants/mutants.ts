@@ -12,6 +12,7 @@ import { raftMutants } from "./raft.ts";
 import { replicaMutants } from "./replica.ts";
 import { storageMutants } from "./storage.ts";
 import { ticketMutants } from "./tickets.ts";
+import { transactionMutants } from "./transactions.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...raftMutants,
@@ -21,6 +22,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...replicaMutants,
   ...joinMutants,
   ...permissionMutants,
+  ...transactionMutants,
   ...addressMutants,
   ...operationsMutants,
   ...ticketMutants,

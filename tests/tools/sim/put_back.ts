@@ -6,17 +6,21 @@
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import type { FaultKind, SystemName } from "../../../lib/tools/sim/options.ts";
+import type { SystemName } from "../../../lib/tools/sim/options.ts";
 import { DENSE_FROM } from "../../../lib/tools/sim/seed_options.ts";
+import type { AnyFaultKind } from "../../../lib/tools/sim/simulate.ts";
 import { MUTANTS } from "../../mutants/mutants.ts";
 import { copyOfTree, mutated } from "../../mutants/tree.ts";
 import { noteResult } from "../../readme_table.ts";
 import { runDeno } from "../../programs.ts";
+import { TRANSACTION_MISTAKES } from "./transaction_mistakes.ts";
 
 interface Mistake {
   readonly system: SystemName;
   /** The only kinds of faults of its dense seeds, where it rarely shows among those of the seed. */
-  readonly faults?: readonly FaultKind[];
+  readonly faults?: readonly AnyFaultKind[];
+  /** Where the search with those faults begins, in a system that has no dense seeds. */
+  readonly seed?: number;
 }
 
 /** By the name of the mutant: where its seeds are looked for. */
@@ -44,6 +48,11 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
   "producers-not-in-the-snapshot": { system: "queue" },
   "diverged-replica-goes-on": { system: "kv" },
   "new-leader-answers-unconfirmed": { system: "kv", faults: ["diverge", "transfer"] },
+  ...Object.fromEntries(
+    TRANSACTION_MISTAKES.map((
+      { mutant, ...rest },
+    ) => [mutant, { system: "transactions", ...rest }]),
+  ),
 };
 
 /** A search ends by its processor time, and not by the clock. */
@@ -85,7 +94,11 @@ try {
     if (mutant === undefined) throw new Error(`there is no mutant ${name}`);
     await mutated(copy, mutant, async () => {
       const { system, faults } = mistake;
-      const dense = await search(copy, mistake, Number(args.from ?? DENSE_FROM + 1));
+      const dense = await search(
+        copy,
+        mistake,
+        Number(args.from ?? mistake.seed ?? DENSE_FROM + 1),
+      );
       const usual = args.dense ? null : await search(copy, { system }, 1);
       const kinds = faults?.join(", ") ?? "all of the seed's";
       tried += 1;

@@ -28,6 +28,8 @@ export interface RemoteClusterOptions {
   readonly attemptMs?: number;
   /** Whether a connection may have several requests in flight. */
   readonly isPipelined?: boolean;
+  /** If given, each connection begins by naming the client's software (KIP-511), as current clients do. */
+  readonly softwareName?: string;
 }
 
 const ATTEMPT_MS = 10_000;
@@ -179,6 +181,10 @@ export class RemoteCluster {
     const { clock, sockets, isPrivate = false, user, newNonce } = this.options;
     const connection = await RemoteConnection.open(address, sockets, clock, this.attemptMs);
     connection.isPipelined = this.options.isPipelined ?? false;
+    const { softwareName: clientSoftwareName } = this.options;
+    if (clientSoftwareName !== undefined) {
+      await connection.ask("ApiVersions", 3, { clientSoftwareName, clientSoftwareVersion: "1" });
+    }
     if (user === null) return connection;
     try {
       await logIn({ isPrivate, ask: connection.ask.bind(connection) }, user, newNonce());

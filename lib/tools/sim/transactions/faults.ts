@@ -36,7 +36,7 @@ export type TransactionFault<Kind extends keyof Fields = keyof Fields> = FaultOf
 
 /** The cluster has started by then, and the first transactions run. */
 const FIRST_FAULT_MS = 2_000;
-const STEPS: readonly Step[] = ["add", "produce", "offsets", "end", "end", "end"];
+const STEPS: readonly Step[] = ["add", "produce", "produce", "offsets", "end", "end"];
 const BROKERS = [1, 2, 3];
 
 /** The faults of a seed, in the order of their times. */

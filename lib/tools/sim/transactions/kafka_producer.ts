@@ -119,7 +119,8 @@ export class KafkaTransactionalProducer {
     return this.check(code);
   }
 
-  private async addPartition(partition: number): Promise<boolean> {
+  /** Adds a partition of the output to the transaction; {@link produce} does so where it is needed. */
+  async addPartition(partition: number): Promise<boolean> {
     if (this.added.has(partition)) return true;
     const { code } = await this.session.askCoordinator(this.coordinator, "AddPartitionsToTxn", 3, {
       v3AndBelowTransactionalId: this.transactionalId,

@@ -49,7 +49,12 @@ abstract class KafkaProgram extends Program {
       return producer.produce(random.pick(PARTITIONS), keys);
     };
     await producer.begin();
-    let isSound = await write();
+    // A partition that is added before its first batch is open to a late batch of the last transaction.
+    let isSound = true;
+    for (const partition of random.chance(0.5) ? PARTITIONS : []) {
+      isSound &&= await producer.addPartition(partition);
+    }
+    isSound &&= await write();
     if (isSound && consumed !== null) {
       isSound = await producer.sendOffset(consumed.metadata, consumed.partition, consumed.offset);
     }

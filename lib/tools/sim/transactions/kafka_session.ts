@@ -40,7 +40,7 @@ export class KafkaSession {
   constructor(readonly process: ClientProcess, timeoutMs: number) {
     const { deployment, clock, sockets } = process;
     const bootstrap = deployment.brokers.map(({ address }) => address);
-    const anonymous = { user: null, newNonce: () => "" };
+    const anonymous = { user: null, newNonce: () => "", softwareName: "trilog-sim" };
     const options = { bootstrap, clock, sockets, attemptMs: timeoutMs, isPipelined: true };
     this.cluster = new RemoteCluster({ ...options, ...anonymous });
   }

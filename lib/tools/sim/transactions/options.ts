@@ -26,7 +26,12 @@ export const TRANSACTION_FAULT_KINDS = [
 export type TransactionFaultKind = typeof TRANSACTION_FAULT_KINDS[number];
 
 /** A seed runs one workload, which keeps it short and aims all its faults at that workload. */
-const WORKLOADS = ["kafka_writers", "kafka_members", "library_writers", "library_copiers"] as const;
+export const WORKLOADS = [
+  "kafka_writers",
+  "kafka_members",
+  "library_writers",
+  "library_copiers",
+] as const;
 export type Workload = typeof WORKLOADS[number];
 
 export interface TransactionOptions {

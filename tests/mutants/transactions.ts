@@ -1,0 +1,56 @@
+/** Mutants of `client.transaction`, and of the forwarding of transactional requests. */
+
+import type { Mutant } from "./mutant.ts";
+
+const STATES = "tests/queue/transactions/client_states_test.ts";
+
+export const transactionMutants: readonly Mutant[] = [
+  {
+    name: "aborted-transaction-goes-on-sending",
+    file: "lib/queue/client/transaction.ts",
+    find: "    this.aborted.abort();\n",
+    put: "",
+    breaks: "The next transaction commits the messages that a failed one had queued.",
+    killers: [STATES],
+  },
+  {
+    name: "abort-overtakes-its-requests",
+    file: "lib/queue/client/transaction.ts",
+    find: "    await Promise.allSettled(this.inFlight);\n",
+    put: "",
+    breaks: "A request in flight opens a transaction after its abort.",
+    killers: [STATES],
+  },
+  {
+    name: "fenced-client-forgets-its-identity",
+    file: "lib/queue/client/transactional_producer.ts",
+    find: '      this.state = "stale";\n      throw thrown;',
+    put: '      this.state = "new";\n      this.identity = null;\n      throw thrown;',
+    breaks: "A fenced client takes its id back, and fences its successor.",
+    killers: [STATES],
+  },
+  {
+    name: "refused-retry-means-aborted",
+    file: "lib/queue/client/transactional_producer.ts",
+    find: "mayRefuseRetry: true",
+    put: "mayRefuseRetry: false",
+    breaks: "A committed transaction is reported as `producer_fenced`.",
+    killers: [STATES],
+  },
+  {
+    name: "overlapping-transaction-commits",
+    file: "lib/queue/client/consumer_progress.ts",
+    find: "    if (this.isOverlapped) throw overlap();\n",
+    put: "",
+    breaks: "A transaction commits the offsets of another one's input, which is then lost.",
+    killers: [STATES],
+  },
+  {
+    name: "forwarded-without-ticket",
+    file: "lib/queue/kafka/coordinator_tickets.ts",
+    find: "await forward(tickets.present(subject, operation));",
+    put: "await forward(null);",
+    breaks: "A request that a broker forwards late, or twice, changes the next transaction.",
+    killers: ["tests/queue/transactions/tickets_test.ts"],
+  },
+];
