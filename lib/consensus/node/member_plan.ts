@@ -20,6 +20,8 @@
  *   dropped
  * - H silent, learner B, another blank node C asks, B is alive: it refuses C
  * - H silent, learner B, C asks, B is silent: C learns in the place of B; H still votes
+ * - one learner, no voter; a command names it as a replacement: it records the command, and makes
+ *   the learner a voter when it has caught up
  * - any, `member remove NAME`: it removes every identity of the name
  * - any, leader changes: the learner or blank node asks again (0.5 s), and the next leader goes on
  *   from the membership; silence counts from its election
@@ -255,20 +257,47 @@ function planReplacement(
     const isDone = name === replaces && old.every((id) => nodes[id].address === address);
     const isRepeat = isDone || old.every((id) => record.replaced.includes(id));
     const joined = present.find((id) => !record.replaced.includes(id));
-    if (isRepeat) return joined === undefined ? invite(record, view) : stateOf(joined, view);
+    if (isRepeat && joined === undefined) return invite(record, view);
+    if (isRepeat && joined !== undefined) {
+      const isPending = name !== replaces && old.length > 0 && present.length === 1;
+      return isPending ? promote(joined, replaces, view) : stateOf(joined, view);
+    }
   }
   if (old.length === 0) {
     const members = Object.values(nodes).map((node) => node.name).sort().join(", ");
     return refuse(refusal(command, `there is no member ${replaces}; the members are ${members}`));
   }
   if (name !== replaces && present.length > 0) {
-    return refuse(refusal(command, `${name} is a member already`));
+    const [id] = present;
+    const isNamed = present.length === 1 && nodes[id].address === address;
+    if (!isNamed || !canReplace(id, old, view)) {
+      return refuse(refusal(command, `${name} is a member already`));
+    }
   }
   // In a quiescent group it could not be heard.
   if (name === replaces && (view.isQuiescent || old.some((id) => isAlive(id, view)))) {
     return refuse(refusal(command, `${name} is alive; stop it first`, "unavailable"));
   }
   return invite({ name, address, replaces, replaced: old }, view);
+}
+
+/**
+ * Whether a present member may replace `old`: equal servers join, and may get a vote, without a
+ * command. A voter may only where the group tolerates as many failures without `old`.
+ */
+function canReplace(id: ReplicaId, old: readonly ReplicaId[], { status }: MemberView): boolean {
+  const { voters } = status.membership;
+  const hasSpareVoter = voters.length > MOST_VOTERS && voters.length % 2 === 0;
+  return !voters.includes(id) || hasSpareVoter || !old.some((one) => voters.includes(one));
+}
+
+/** The command promotes its learner, because an equal server does not ask for a vote. */
+function promote(id: ReplicaId, replaces: string, view: MemberView): Step {
+  const { learners, nodes } = view.status.membership;
+  const isReady = isSettled(view.status) && learners.includes(id) && hasCaughtUp(id, view) &&
+    isAlive(id, view);
+  if (!isReady) return stateOf(id, view);
+  return change(view, nodes[id].name, `replaces ${replaces}`, { voting: [id] });
 }
 
 /** Has an invitation replicated unless there is one that admits for a while. */

@@ -209,3 +209,30 @@ Deno.test("a copy takes the place of a voter that is gone for good, never that o
   assertEquals(votes("a b c + d", { silent: { b: 1_000 } }), "a c d + b");
   assertEquals(votes("a b c + d", { silent: { b: 1_000 }, behind: "d" }), null);
 });
+
+/** The step of `replace c d=d`, before or after the command was recorded. */
+function replacement(members: string, isRecorded: boolean, setting: Setting = {}): string {
+  const fields = { name: "d", address: "d", replaces: "c" };
+  const invitations = new Invitations();
+  if (isRecorded) invitations.apply(inviteContent({ ...fields, replaced: ["c"] }), 0);
+  const view = { ...viewOf(members, setting), invitations };
+  return textOf(plan.planCommand({ action: "replace", ...fields }, view));
+}
+
+Deno.test("a learner that replaces a member votes only when it is alive and has caught up", () => {
+  assertEquals(replacement("a b c + d", false), "invited");
+  assertEquals(replacement("a b c + d", true), "a b c d");
+  for (const setting of [{ behind: "d" }, { silent: { d: 1_000 } }, { membershipIndex: 101 }]) {
+    assertEquals(replacement("a b c + d", true, setting), "learner");
+  }
+});
+
+Deno.test("a voter replaces a member only where that costs no fault tolerance", () => {
+  for (const members of ["a b c d", "a b d + c"]) {
+    assertEquals(replacement(members, false), "invited");
+    assertEquals(replacement(members, true), "voter");
+  }
+  for (const members of ["a c d", "a b c d e"]) {
+    assertMatch(replacement(members, false), /d is a member already/);
+  }
+});

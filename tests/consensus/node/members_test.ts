@@ -6,7 +6,7 @@ import { silentLogger } from "../../../lib/base/logger.ts";
 import type { Packable } from "../../../lib/base/msgpack.ts";
 import { handOverLeaderships } from "../../../lib/consensus/multiraft/hand_over.ts";
 import type { Invitations } from "../../../lib/consensus/node/invitations.ts";
-import { identitiesOf, isSettled } from "../../../lib/consensus/node/member_plan.ts";
+import { type Growth, identitiesOf, isSettled } from "../../../lib/consensus/node/member_plan.ts";
 import { MemberService } from "../../../lib/consensus/node/member_service.ts";
 import type { MemberChange, MemberState } from "../../../lib/consensus/node/protocol.ts";
 import { SessionMachine } from "../../../lib/consensus/node/sessions.ts";
@@ -24,16 +24,17 @@ class Club {
   });
   private readonly services = new Map<Node, MemberService>();
 
-  constructor() {
+  constructor(private readonly growth?: Growth) {
     for (const node of this.cluster.nodes) this.equip(node);
   }
 
   private equip(node: Node): void {
     const replica = () => node.process.alive ? this.cluster.replica(node) : null;
     const { clock } = node;
+    const { growth } = this;
     const members = new MemberService({
       ...{ clock, replica, logger: silentLogger },
-      rules: { electionTimeoutMs: TIMING.electionTimeoutMs, takeoverMs: TAKEOVER_MS },
+      rules: { electionTimeoutMs: TIMING.electionTimeoutMs, takeoverMs: TAKEOVER_MS, growth },
       invitations: () => this.invitations(node),
       caller: { call: (address, _, params) => this.call(address, params) },
       addressOf: (id) => replica()?.raft.membership.nodes[id]?.address,
@@ -128,8 +129,8 @@ class Club {
   }
 }
 
-async function started(): Promise<Club> {
-  const club = new Club();
+async function started(growth?: Growth): Promise<Club> {
+  const club = new Club(growth);
   await club.cluster.put(await club.cluster.elected(), "first");
   return club;
 }
@@ -323,6 +324,23 @@ Deno.test("a repeat of a replacement is recognised, and a member replaces none",
     await rejectsWith("invalid_membership", () => club.change(change), "a member already");
   }
   assertEquals(club.voters.length, 3);
+});
+
+Deno.test("an equal server replaces a member whether it joins before or after the command", async () => {
+  for (const joinsFirst of [true, false]) {
+    const club = await started({ replaceAfterMs: 600_000, mayFound: false });
+    const old = follower(club).id;
+    const replace = { action: "replace", name: "n4", address: "n4:1", replaces: old } as const;
+    if (!joinsFirst) assertEquals(await club.change(replace), "invited");
+    await learns(club, club.blank("n4"), "n4");
+    const elsewhere = { ...replace, address: "n4:2" };
+    await rejectsWith("invalid_membership", () => club.change(elsewhere), "a member already");
+    assertEquals(await club.change(replace), "voter");
+    assertEquals(await club.change({ action: "remove", name: old }), "removed");
+    assertEquals(await club.change(replace), "voter", "a repeat changes nothing");
+    assertEquals(club.voters.length, 3);
+    assert(isIn(club, "n4"));
+  }
 });
 
 Deno.test("a dead member's name goes to another address by command, and a living one's does not", async () => {
