@@ -39,9 +39,19 @@ processes.test("the documented move from up to servers keeps messages and commit
   for (const line of starts.trim().split("\n")) {
     harness.startCommand("bash", "-c", `${prelude}exec ${line}`);
   }
-  const move = harness.startCommand("bash", "-c", prelude + steps);
+  // Once a new server leads, it admits the others as learners. The pause lets that happen before
+  // the last replacement, as it does for a person who types the commands.
+  const pause =
+    "for _ in 1 2 3 4 5; do trilog cluster status | grep 's3 .*learner' || sleep 1; done";
+  const paced = steps.replace(
+    /^.* replace-manager m3 .*$/m,
+    (last) => `${pause}\n${last}\n${last}`,
+  );
+  const move = harness.startCommand("bash", "-c", prelude + paced);
   assertEquals(await move.status(180_000), 0, move.text("stderr"));
+  await up.line("stderr", /^m1 was removed from the cluster/);
   assertEquals(await up.terminate(), 0);
+  assertEquals(up.text("stderr").match(/start it again.*/), null);
   Deno.removeSync(data, { recursive: true });
 
   const after = ["--bootstrap", `127.0.0.1:${base + 11}`];

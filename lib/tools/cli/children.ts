@@ -75,6 +75,8 @@ export class Child {
   readonly ended: Promise<Deno.CommandStatus>;
   /** False once it has ended. */
   runs = true;
+  /** The code of the failure that its log ends with, or null. Resolves when the log has ended. */
+  failure: Promise<string | null> = Promise.resolve(null);
 
   /** Starts it at once; use {@link listening} to learn when it serves. */
   constructor(readonly spec: ChildSpec) {
@@ -107,18 +109,23 @@ export class Child {
     const follow = async () => {
       for await (const chunk of this.process.stderr) {
         keep(log, chunk);
-        if (listens) continue;
         // A broker may report on thousands of partitions before it listens.
         seen = seen.slice(-SEEN_CHARACTERS) + decoder.decode(chunk, { stream: true });
+        if (listens) continue;
         const address = LISTENING.exec(seen)?.[1];
         if (address === undefined) continue;
         listens = true;
         resolve(address);
       }
       log?.close();
-      reject(startError(id, seen.trim().split("\n").at(-1) ?? ""));
+      const last = seen.trim().split("\n").at(-1) ?? "";
+      reject(startError(id, last));
+      return FAILURE.exec(last)?.[2] ?? null;
     };
-    follow().catch(reject);
+    this.failure = follow().catch((error) => {
+      reject(error);
+      return null;
+    });
     return promise;
   }
 

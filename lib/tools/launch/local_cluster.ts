@@ -62,7 +62,19 @@ export class LocalCluster {
     const child = new Child(server);
     this.children.set(server.id, child);
     await child.listening();
-    void child.ended.then(({ code, signal }) => this.died(server, signal ?? `status ${code}`));
+    void Promise.all([child.ended, child.failure]).then(([{ code, signal }, failure]) => {
+      if (failure === "superseded") this.reportRemoval(server);
+      else this.died(server, signal ?? `status ${code}`);
+    });
+  }
+
+  /** The cluster refuses a removed identity for good, so the server is not started again. */
+  private reportRemoval({ id, logFile }: Server): void {
+    if (this.stopping) return;
+    printError(
+      this.terminal,
+      `${id} was removed from the cluster and has ended; its log: ${logFile}`,
+    );
   }
 
   private died(server: Server, how: string): void {
