@@ -142,6 +142,11 @@ export const TESTED_LISTS: readonly TestedList[] = [
       ["H silent, learner B", MEMBERS, "a holder that returns before the swap keeps"],
       ["H silent, learner B", JOIN, SECOND],
       ["H silent, learner B", JOIN, SECOND],
+      [
+        "one learner, no voter; a command",
+        "consensus/node/members_test.ts",
+        "an equal server replaces a member",
+      ],
       ["any", MEMBERS, "a name is removed with all its identities"],
       ["any, leader changes", MEMBERS, "the next leader goes on with a learner"],
       ["joint", JOIN, "nothing is begun while a joint configuration"],
