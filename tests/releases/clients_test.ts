@@ -30,7 +30,9 @@ function methodsOf(module: object): Map<string, AnyMethod> {
 /** What a form says to a list without fields: how many it has. */
 function countOf(codec: Codec<unknown>, level: number): string {
   try {
-    return JSON.stringify(codec.decode([], "form", level));
+    // The decoded value is not compared, because it holds the defaults of later levels' fields.
+    codec.decode([], "form", level);
+    return "none";
   } catch (thrown) {
     return String(thrown);
   }
