@@ -50,11 +50,17 @@ processes.test("users do what they may on every server, also over HTTP, until a 
   // Users see the state of all groups, and the words of entries that they may read.
   for (const [subject, words] of [["managers", "grant"], ["orders/0", "1 message"]]) {
     const page = `http://${cluster.managers[0].http}/dashboard/raft?after=&subject=${subject}`;
-    for (const user of ["root", "shop"]) {
-      const { nodes: [{ entries }] } = await (await fetch(page, { headers: basic(user) })).json();
-      const shown = entries.some(({ text }: { readonly text: string }) => text.includes(words));
-      assertEquals([entries.length > 0, shown], [true, user === "root"], subject);
-    }
+    // The page has only the newest entries, and reports of brokers may push the grant out of them.
+    await eventually(`${words} among the entries of ${subject}`, async () => {
+      await cluster.done(["grant", "shop", "produce", "ord*", ...root]);
+      // Root asks last: an entry that it still sees was also among those sent to shop.
+      for (const user of ["shop", "root"]) {
+        const { nodes: [{ entries }] } = await (await fetch(page, { headers: basic(user) })).json();
+        const shown = entries.some(({ text }: { readonly text: string }) => text.includes(words));
+        assertEquals([entries.length > 0, shown], [true, user === "root"], subject);
+      }
+      return true;
+    });
   }
 
   // What is done over HTTP is noted as the user's, with the address of the user's machine.
